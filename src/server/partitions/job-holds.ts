@@ -5,8 +5,9 @@
  */
 
 import { limitsRetention, type TopicPolicy } from '../../cluster/controller/topics/topic-policy.ts';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { isQueue, queueOf } from '../../cluster/metadata/queue-topics.ts';
+import { topicConfigOf } from '../../cluster/metadata/topic-config.ts';
 import { finishedOffset } from '../../queues/share/retention.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 
@@ -18,11 +19,22 @@ export function unfinishedJobsOffset(
 ): number | undefined {
   const topic = image.topics.get(log.topicId);
   if (!topic || topic.config.queueGroup !== undefined) return undefined;
-  const { name, configs } = topic;
+  const { name } = topic;
   const owner = /\.(high|low)$/.test(name) ? queueOf(image, topic) : undefined;
   const queue = isQueue(image, name) ? name : owner;
-  // A limit that someone has chosen for this topic applies to jobs too, as in a topic that the queue has created.
-  const isLimited = ['retention.ms', 'retention.bytes'].some((key) => Number(configs.get(key)) >= 0);
-  if (queue === undefined || isLimited || limitsRetention(policy, name)) return undefined;
+  if (queue === undefined || hasChosenLimit(image, topic) || limitsRetention(policy, name)) return undefined;
   return Math.max(0, finishedOffset(image, log, [queue]));
+}
+
+/**
+ * A limit that someone has chosen for a topic applies to jobs too, as in a topic that the queue has created. A mirror
+ * also stores the source's default as a config, so a copy's limit counts only if it differs from the default.
+ */
+function hasChosenLimit(image: MetadataImage, { id, configs }: TopicImage): boolean {
+  const defaults = image.mirrorTopics.has(id) ? topicConfigOf(new Map(), image.topicDefaults) : undefined;
+  const isChosen = (key: string, defaultValue: number | undefined): boolean =>
+    Number(configs.get(key)) >= 0 && Number(configs.get(key)) !== defaultValue;
+  return (
+    isChosen('retention.ms', defaults?.retentionMs) || isChosen('retention.bytes', defaults?.retentionBytes)
+  );
 }

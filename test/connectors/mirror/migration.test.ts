@@ -1,5 +1,6 @@
 /** What a migration leaves behind although every record is copied. */
 
+import '../../../src/client/queue/engine.ts';
 import { describe, expect, test, vi } from 'vitest';
 import { bytes } from '../../../src/client/index.ts';
 import { dropOffsets } from '../../../src/connectors/mirror/groups.ts';
@@ -388,3 +389,21 @@ describe('the schema ids in the records', () => {
     }),
   );
 });
+
+test(
+  'the copied default retention of an auto-created topic deletes no unfinished jobs',
+  between(
+    async ({ source, target, start, promote, sleep }) => {
+      for (const { admin } of [source, target])
+        await admin.alterConfigs({ broker: 'all' }, { 'log.retention.ms': 60_000, 'log.roll.ms': 1_000 });
+      await source.admin.createTopic({ name: 'chosen', configs: { 'retention.ms': 50_000 } });
+      for (const topic of ['t', 'chosen']) await source.write(topic, '1');
+      await start();
+      await promote();
+      for (const name of ['t', 'chosen']) await target.client.queue(name).configure();
+      await sleep(90_000);
+      expect([await target.lines('t'), await target.lines('chosen')]).toEqual([['0:1'], []]);
+    },
+    { target: { limits: { retentionCheckMs: 1_000 } } },
+  ),
+);
