@@ -247,6 +247,57 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     expect(new Set((await f.records()).map(({ value }) => value))).toEqual(new Set(['{"id":1}']));
   });
 
+  const SECRETS = `CREATE TABLE t (id int PRIMARY KEY, gone int, pub text, sec text, last text); ${FULL}`;
+  const WITHOUT_SEC = { tables: [{ table: 't', exclude: ['sec'] }] };
+  const rename = (from: string, to: string) => `ALTER TABLE t RENAME ${from} TO ${to};`;
+  const swap = (name: string) => rename('sec', 'tmp') + rename(name, 'sec') + rename('tmp', name);
+  const DROP_GONE = 'ALTER TABLE t DROP gone;';
+
+  test.each([
+    ['an earlier column', '', swap('pub'), swap('pub')],
+    ['a later column, behind a dropped one', DROP_GONE, swap('last'), swap('last')],
+    ['the key', '', swap('id'), swap('id')],
+    ['another column, and is then dropped', '', swap('pub'), `${swap('pub')} ALTER TABLE t DROP sec`],
+    [
+      'no other column',
+      DROP_GONE,
+      `${rename('sec', 'old')} ALTER TABLE t ADD sec text;`,
+      `ALTER TABLE t DROP sec; ${rename('old', 'sec')}`,
+    ],
+  ])('an excluded column stays hidden if it briefly has the name of %s', async (_, setup, change, undo) => {
+    const f = await fixture(SECRETS + setup);
+    await f.follow(WITHOUT_SEC);
+    await f.sql(`${change} INSERT INTO t VALUES (1, ${setup ? '' : '0,'} 'a', 'secret', 'z'); ${undo}`);
+    await expect
+      .poll(async () => (await f.entries()).at(-1))
+      .toMatchObject(['1', { id: 1, pub: 'a', last: 'z' }]);
+    expect(JSON.stringify(await f.entries())).not.toContain('secret');
+  });
+
+  test.each([
+    ['dropped', '', DROP_GONE],
+    ['replaced', '', `${DROP_GONE} ALTER TABLE t ADD gone int`],
+    ['renamed', DROP_GONE, rename('sec', 'old')],
+  ])('a backlog keeps the neighbors of an excluded column if a column is %s', async (_, setup, change) => {
+    const f = await fixture(SECRETS + setup);
+    await f.follow(WITHOUT_SEC);
+    await f.sql(`INSERT INTO t (id, pub, sec, last) VALUES (1, 'a', 'secret', 'z'); ${change}`);
+    expect((await f.entries())[0]).toMatchObject(['1', { pub: 'a', last: 'z' }]);
+  });
+
+  test('an excluded column stays hidden under its new name if the table is rebuilt', async () => {
+    const f = await fixture(`${SECRETS} INSERT INTO t VALUES (1, 0, 'a', 'secret', 'z')`);
+    await f.follow(WITHOUT_SEC);
+    await f.sql(swap('pub'));
+    for (const id of [2, 3]) {
+      await expect.poll(async () => (await f.entries()).at(-1)?.[1]).not.toHaveProperty('pub');
+      await f.sql(`CREATE TABLE u (LIKE t INCLUDING ALL); INSERT INTO u SELECT * FROM t;
+        INSERT INTO u VALUES (${id}, 0, 'a', 'secret', 'z'); DROP TABLE t; ALTER TABLE u RENAME TO t`);
+      await expect.poll(async () => (await f.entries()).at(-1)?.[0]).toBe(`${id}`);
+    }
+    expect(JSON.stringify(await f.entries())).not.toContain('secret');
+  });
+
   test('a source reconnects after an excluded column was dropped', async () => {
     const f = await fixture(TEXTS);
     await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });

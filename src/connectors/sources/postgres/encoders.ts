@@ -8,11 +8,12 @@ import type { CapturedTable } from './captured-table.ts';
 import type { CapturedTables } from './captured-tables.ts';
 import { readTypes } from './catalog.ts';
 import type { Connection } from './connection.ts';
+import { disguisesOf } from './disguised-columns.ts';
 import { mismatchOf } from './last-definition.ts';
 import type { Column, Relation, StreamMessage, TypeName } from './pgoutput.ts';
 import { replicatedColumns, type Table } from './row-key.ts';
 import { fitsColumns } from './shape.ts';
-import { layoutOf, TableEncoder } from './table-encoder.ts';
+import { keyColumnsOf, layoutOf, TableEncoder } from './table-encoder.ts';
 import type { DataType } from './values.ts';
 
 export interface Route {
@@ -118,7 +119,18 @@ export class Encoders {
       return null;
     }
     if (!captured.isHalted) this.#identified.add(relation);
-    const route = this.routeOf(oid) ?? (await this.#newRoute(captured, table, relation.columns));
+    const disguises = this.#disguisesOf(captured, table, relation, xid);
+    if (disguises.length > 0) captured.outdate('migration', 'an excluded column may have had another name');
+    const key = [...table.primaryKey, ...keyColumnsOf(table)].find((name) => disguises.includes(name));
+    if (key !== undefined) {
+      this.#tables.warnOnce(
+        `Skipping changes of ${table.name}, because their key column ${key} may be an excluded column under another name.`,
+      );
+      this.routeOf(oid);
+      this.#routes.set(oid, null);
+      return null;
+    }
+    const route = this.routeOf(oid) ?? (await this.#newRoute(captured, table, relation.columns, disguises));
     this.#routes.set(oid, route);
     const included = relation.columns.filter(({ name }) => route.encoder.included.includes(name));
     if (table.oid !== oid) captured.outdate('migration', 'the table was replaced');
@@ -126,6 +138,13 @@ export class Encoders {
     else if (!captured.isHalted && !hasPartition(table) && table.settings.onTruncate === 'delete')
       captured.outdate('migration', 'a partition was detached or dropped');
     return route;
+  }
+
+  /** Returns the columns of a change that their names would let through, although they may be excluded ones. */
+  #disguisesOf(captured: CapturedTable, table: Table, relation: Relation, xid: number): string[] {
+    if (table.hidden.length === 0) return [];
+    const excluded = excludedOf(captured, table, relation.columns);
+    return disguisesOf(table, relation, xid).filter((name) => !excluded.includes(name));
   }
 
   #mismatchOf({ problems }: CapturedTable, table: Table, relation: Relation): string | undefined {
@@ -142,7 +161,12 @@ export class Encoders {
     await this.#tables.poll();
   }
 
-  async #newRoute(captured: CapturedTable, table: Table, columns: readonly Column[]): Promise<Route> {
+  async #newRoute(
+    captured: CapturedTable,
+    table: Table,
+    columns: readonly Column[],
+    disguises: readonly string[],
+  ): Promise<Route> {
     const types = await readTypes(this.#database, columns);
     for (const column of columns)
       if (!types.has(column.type)) await this.#replaceDroppedType(types, table, column);
@@ -155,7 +179,7 @@ export class Encoders {
       };
       if (type && labels) types.set(oid, { ...type, onValue });
     }
-    const excluded = excludedOf(captured, table, columns);
+    const excluded = [...excludedOf(captured, table, columns), ...disguises];
     for (const { name } of table.settings.columns ? [] : columns)
       if (excluded.includes(name) && !captured.entry?.excluded?.includes(name))
         this.#tables.warnOnce(

@@ -33,7 +33,11 @@ export function tableOf(definition: Definition, known: TableState | undefined): 
   const excluded = columns
     .filter(({ name }) => settings.exclude.includes(name))
     .map(({ name, id }) => ({ name, id }));
-  const hidden = [...new Map([...kept, ...excluded].map((each) => [each.id, each])).values()];
+  const hidden = [
+    ...new Map(
+      [...kept, ...successorsOf(definition, known), ...excluded].map((each) => [each.id, each]),
+    ).values(),
+  ];
   const captured = columns.filter(
     ({ name, id, isGenerated }) =>
       !isGenerated && !hidden.some((each) => each.id === id) && (settings.columns?.includes(name) ?? true),
@@ -46,6 +50,22 @@ export function tableOf(definition: Definition, known: TableState | undefined): 
         )?.name
       : undefined;
   return { ...definition, ...keyOf(definition, captured, known), captured, hidden, untraced };
+}
+
+/** Returns the columns of a replacement table that have the names which excluded columns last had in its predecessor. */
+function successorsOf(
+  { oid, columns, settings }: Definition,
+  known: TableState | undefined,
+): Table['hidden'] {
+  const { shape, layout, hidden = [] } = known ?? {};
+  if (!shape || !layout || shape.oid === oid) return [];
+  return layout.columns.flatMap(([number, lastName]) => {
+    const former = hidden.find(({ id }) => id === `${shape.oid}.${number}`);
+    const column = columns.find(({ name }) => name === lastName);
+    return former && column && settings.exclude.includes(former.name)
+      ? { name: former.name, id: column.id }
+      : [];
+  });
 }
 
 export const replicatedColumns = ({ columns }: Table): CatalogColumn[] =>
