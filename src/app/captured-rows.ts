@@ -10,6 +10,10 @@ export type Warn = (fields: object, message: string) => void;
 const ZONELESS = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?$/;
 /** A name that a function may read from a row, as in `row.name` or `({ name }) =>`. */
 const FIELD = /(?<=\w\??\.)[A-Za-z_]\w*(?![\w(])|(?<=[{,]\s*)[A-Za-z_]\w*(?=\s*[,}:=])/g;
+/** The text of a `bigint` or a `numeric`. */
+const DECIMAL = /^-?\d+(?:\.\d+)?$/;
+/** A number keeps every decimal of this many digits. */
+const EXACT_DIGITS = 15;
 /** Bounds the cost of watching a row. */
 const WATCHED_MAX = 32;
 
@@ -39,6 +43,18 @@ function columnFor(field: string, row: Row): string | undefined {
   return Object.keys(row).find((column) => plain(column) === plain(field));
 }
 
+const significantDigitsOf = (text: string): string =>
+  text
+    .replace(/e.*|\D/g, '')
+    .replace(/^0+/, '')
+    .replace(/(?<!0)0+$/, '');
+
+/** True if the text is a decimal, and the nearest number is written with other digits. */
+const isRounded = (text: string): boolean =>
+  text.length > EXACT_DIGITS &&
+  DECIMAL.test(text) &&
+  significantDigitsOf(text) !== significantDigitsOf(String(Number(text)));
+
 /** Examines the rows that one view reads from one table. */
 export class RowInspector {
   readonly #table: string;
@@ -50,6 +66,7 @@ export class RowInspector {
   readonly #reportedFields = new Set<string>();
   readonly #checkedTimes = new Set<string>();
   readonly #checkedNulls = new Set<string>();
+  readonly #checkedNumbers = new Set<string>();
   readonly #timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
   /** For `typed` rows: the accessors that stand in for the fields which the query may read in vain. */
   readonly #watched = new Map<string, PropertyDescriptor>();
@@ -76,6 +93,8 @@ export class RowInspector {
       const value = row[column];
       if (typeof value === 'string' && this.#timeZone !== 'UTC') this.#checkTime(row, column, value);
       if (hasSchema && value === null && !this.#checkedNulls.has(column)) this.#checkNull(row, column);
+      if (hasSchema && (typeof value === 'string' || typeof value === 'bigint'))
+        this.#checkNumber(row, column, value);
       if (this.#columns.has(column)) continue;
       if (hasSchema) this.#checkFields(row);
       // A function outside the text of the query may use the name that an ORM gives the column.
@@ -175,6 +194,16 @@ export class RowInspector {
       this.#warn(
         { table: this.#table, column },
         'The schema turns a NULL into January 1, 1970. Declare the field as nullable',
+      );
+  }
+
+  #checkNumber(row: Row, column: string, value: string | bigint): void {
+    if (this.#checkedNumbers.has(column) || !isRounded(String(value))) return;
+    this.#checkedNumbers.add(column);
+    if (Object(this.#outputOf({ ...row }))[column] === Number(value))
+      this.#warn(
+        { table: this.#table, column },
+        'The schema rounds a value that has more digits than a number can hold, so results can differ from SQL. Declare the field as a bigint or a string',
       );
   }
 

@@ -35,6 +35,20 @@ test('a missing field fails only if it can be nothing but a misspelled column', 
   expect(evaluate((row) => row.price ?? row.price)).toEqual([undefined, 'price']);
 });
 
+test('a schema that rounds a number is reported once for each column', () => {
+  const reported: unknown[] = [];
+  const number = v.pipe(v.unknown(), v.transform(Number));
+  const schema = v.object({ exact: number, text: v.string(), big: number, scaled: number });
+  const inspector = new RowInspector('orders', schema, '', (fields) => reported.push(Object(fields).column));
+  const text = '9007199254740993';
+  for (const exact of ['10.50', '0.100000000000000000', '-9007199254740992', '100000000000000000000000'])
+    inspector.inspect({ exact, text, big: 1, scaled: '0.1' });
+  expect(reported).toEqual([]);
+  for (const big of [BigInt(text), text])
+    inspector.inspect({ exact: '1', text, big, scaled: '-0.12345678901234567891' });
+  expect(reported).toEqual(['big', 'scaled']);
+});
+
 test('only a NULL that its field rejects gets the default', () => {
   const schema = rowSchemaOf(
     v.object({ id: v.number(), a: v.optional(v.number(), 7), b: v.optional(v.nullable(v.number()), 8) }),
