@@ -270,7 +270,7 @@ const TABLE = {
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.keyLookups,
-    doc: `Whether compaction keeps the last tombstone of every key, regardless of \`delete.retention.ms\`. The tombstone then continues to hide an older value of its key in another partition from lookups and tables. Adding partitions to a compacted topic, or to one with \`key.index.enable\`, sets it. Requires feature level ${FEATURE_LEVEL.keyLookups}.`,
+    doc: `Whether compaction keeps the last tombstone of every key, regardless of \`delete.retention.ms\`. The tombstone then continues to hide an older value of its key in another partition from lookups and global tables. Adding partitions to a compacted topic, or to one with \`key.index.enable\`, sets it. Requires feature level ${FEATURE_LEVEL.keyLookups}.`,
   },
   'queue.group': {
     type: 'string',

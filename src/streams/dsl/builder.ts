@@ -173,8 +173,7 @@ export class StreamsBuilder<E extends number = number> {
     // A key in another encoding hashes to another partition than its text does.
     const isText = keys === string;
     const operator: Operator = (context, next) => {
-      const emit =
-        isText && this.#graph.isReadByKey(node) ? checkingPartitions(context, source.topic, next) : next;
+      const emit = isText && this.#graph.isReadByKey(node) ? checkingPartitions(context, source, next) : next;
       // With semantics 1, a scalar key is a string whatever its serde returns.
       const keepsType = isText || context.host.semantics === 2;
       return [

@@ -98,8 +98,9 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, c
 }
 
 /** Reports each record that the default partitioner would have written to another partition. */
-export function checkingPartitions(context: TaskContext, topic: string, emit: Emit): Emit {
+export function checkingPartitions(context: TaskContext, { topic, isTable }: Source, emit: Emit): Emit {
   const { host } = context;
+  const anomaly = isTable ? 'misplaced-row' : 'misplaced-key';
   // Metadata changes only between two turns.
   let count: number | undefined;
   context.on({
@@ -110,7 +111,7 @@ export function checkingPartitions(context: TaskContext, topic: string, emit: Em
   return (key, value, timestamp) => {
     const bytes = context.record.key;
     count ??= host.partitionCount(topic);
-    if (bytes && partitionOfKey(bytes, count) !== host.partition) host.dropped('misplaced-key', topic);
+    if (bytes && partitionOfKey(bytes, count) !== host.partition) host.dropped(anomaly, topic);
     emit(key, value, timestamp);
   };
 }

@@ -57,6 +57,14 @@ const KINDS = {
       'A record is not in the partition that the default partitioner (murmur2) gives its key, so joins can miss it. ' +
       'Call repartition() on the stream',
   },
+  'misplaced-row': {
+    counter: 'keysMisplaced',
+    warning:
+      'A row of a table is not in the partition that the default partitioner (murmur2) gives its key, so joins can ' +
+      'miss it. If partitions were added, or producers use different partitioners, the results can also contain ' +
+      'deleted keys and outdated rows, even with keep.tombstones. Write the current rows to a new topic with the ' +
+      'default partitioner, and read that topic instead',
+  },
   'rounded-key': {
     warning:
       'A key contains an integer that a build before 1.0.0 rounded when it read JSON. Any state from that build stays ' +
