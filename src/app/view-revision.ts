@@ -84,6 +84,18 @@ export class ViewRevision {
     }
   }
 
+  /** True if the view has state, and continues from it. */
+  continues(commits: Commits): boolean {
+    return commits.length > 0 && this.fits(this.given(commits).text, commits);
+  }
+
+  /** Returns the changelogs in which the view remembers what it has written to its topic. */
+  outputChangelogs(): string[] {
+    return this.#build(this.#text)
+      .topology.subtopologies.flatMap(({ stores }) => stores)
+      .flatMap(({ isOutput, changelog }) => (isOutput ? changelog.name : []));
+  }
+
   /** @throws Error if the options, the operators or the partition counts of the inputs prevent a start */
   check(partitions: ReadonlyMap<string, number>): void {
     for (const each of this.#build(this.#text).topology.subtopologies) checkCopartitioning(each, partitions);

@@ -107,6 +107,31 @@ describe.skipIf(!hasPostgres)('a view of a captured table (needs PostgreSQL)', (
       ]);
   });
 
+  test.each([false, true])(
+    'a view follows the rebuild of an aggregate over an idle table (consistent: %s)',
+    async (consistent) => {
+      const version = (field: string) =>
+        shop()
+          .table('orders', { value: typed() })
+          .view(
+            'counts',
+            ({ orders }, { count }) => orders.groupBy(() => field).aggregate('n', { [field]: count() }),
+            { consistent, revision: field },
+          )
+          .view('labels', ({ counts }) => counts.map((row) => `${field} ${row[field].toFixed()}`), {
+            revision: field,
+          });
+      dropSlotLater(version('a'));
+      const { deploy } = await securedCluster();
+      const old = await deploy(version('a'));
+      await expect.poll(rowOf(old.views.labels, 'a')).toBe('a 2');
+      await old.close();
+      const next = await deploy(version('b'));
+      await Promise.race([next.done, expect.poll(rowOf(next.views.labels, 'b')).toBe('b 2')]);
+      await expect.poll(rowOf(next.views.labels, 'a')).toBeUndefined();
+    },
+  );
+
   test('a join with a new table covers the events from before its capture', async () => {
     const v1 = shop().table('orders', { value: typed() }).topic('events', { value: z.int() });
     const v2 = v1

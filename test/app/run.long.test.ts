@@ -136,10 +136,11 @@ describe('overlapping versions', () => {
     await expect.poll(rowOf(old.views.totals, 'bob')).toEqual({ n: 1 });
     const v2 = summing.view('doubled', ({ totals }) => totals.map(({ n }) => 2 * n));
     const [a, b] = [await deploy(v2), await run(v2)];
-    expect([a.health().ok, ...statesOf(a)]).toEqual([true, 'totals standby', 'doubled running']);
+    expect([a.health().ok, ...statesOf(a)]).toEqual([true, 'totals standby', 'doubled standby']);
     await a.topics.orders.send(order('ada'));
-    await expect.poll(rowOf(a.views.doubled, 'ada')).toBe(4);
+    await expect.poll(rowOf(a.views.totals, 'ada')).toEqual({ n: 2 });
     await old.close();
+    await expect.poll(rowOf(a.views.doubled, 'ada')).toBe(4);
     await expect.poll(rowOf(a.views.totals, 'ada')).toEqual({ n: 2, cents: 10 });
     await expect.poll(rowOf(a.views.doubled, 'bob')).toBeUndefined();
     await expect

@@ -51,6 +51,42 @@ test.each([false, true])(
   },
 );
 
+const chain = (field: string, factor: number, revision = field) =>
+  defineApp({ name: 'shop', edition: 2027 })
+    .topic('rows', { value: typed<number>(), partitions: 2, compact: true })
+    .view('prices', ({ rows }) => rows.map((n) => ({ [field]: n * factor })), { revision: field })
+    .view('labels', ({ prices }) => prices.map((price) => price[field].toFixed(1)), { revision });
+
+test('a view is rebuilt after the view that it reads, and shows its old result meanwhile', async () => {
+  const { deploy, run } = await securedCluster();
+  const old = await deploy(chain('euros', 1));
+  await old.topics.rows.send({ key: 'a', value: 2 });
+  await expect.poll(rowOf(old.views.labels, 'a')).toBe('2.0');
+  await old.close();
+
+  const reader = await deploy(chain('cents', 100), { only: ['labels'] });
+  expect(reader.health().parts).toMatchObject([
+    { state: 'standby', problem: expect.stringContaining('prices') },
+  ]);
+  expect(await rowOf(reader.views.labels, 'a')()).toBe('2.0');
+  const input = await run(chain('cents', 100), { only: ['prices'] });
+  await Promise.race([reader.done, expect.poll(rowOf(reader.views.labels, 'a')).toBe('200.0')]);
+  await Promise.all([input.close(), reader.close()]);
+
+  // An input that keeps its state need not even run.
+  const alone = await deploy(chain('cents', 100, 'other'), { only: ['labels'] });
+  expect(statesOf(alone)).toEqual(['labels running']);
+});
+
+test('a view of a topic whose keys have moved warns that deleted keys can appear', async () => {
+  const { root, deploy, warnings } = await securedCluster();
+  await deploy(chain('euros', 1));
+  await using producer = root.producer({ key: string, value: json() });
+  for (const partition of [0, 1]) await producer.send({ topic: 'rows', partition, key: 'a', value: 1 });
+  await expect.poll(() => warnings.join()).toContain('murmur2');
+  expect(warnings.join()).toMatch(/deleted keys.*new topic/);
+});
+
 const base = defineApp({ name: 'shop', edition: 2027 })
   .topic('orders', { value: typed<number>(), partitions: 1 })
   .queue('echo', { value: typed<number>() })

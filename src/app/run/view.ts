@@ -18,6 +18,7 @@ import {
 } from '../truncated.ts';
 import { ViewRevision } from '../view-revision.ts';
 import { applicationIdOf, buildView, outlineOf, skipRecords } from '../view-topology.ts';
+import { InputView } from './input-view.ts';
 import { readNewestColumns } from './newest-columns.ts';
 import type { PartContext } from './part.ts';
 import { findReplacedRows } from './replaced-rows.ts';
@@ -59,7 +60,10 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
     const unread = inputs.filter((input) => !committed.some(({ topic }) => topic === input));
     await awaitCapture(context, view, capturedOf(declaration, unread));
   }
-  let isReplaced = await findReplacedRows(client, compactable, committed, signal);
+  const inputViews = stepsOf(declaration, 'view').filter(({ name }) => inputs.includes(name));
+  const startsOver = inputViews.length > 0 && !revision.continues(committed);
+  if (startsOver) await awaitViews(context, view, inputViews);
+  let isReplaced = await findReplacedRows(client, compactable, startsOver ? [] : committed, signal);
   const typedTables = stepsOf(declaration, 'table').flatMap(({ name, options }) =>
     options.value === UNCHECKED && inputs.includes(name) ? name : [],
   );
@@ -89,7 +93,8 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       if (error.code !== 'INCOMPATIBLE_CHANGE' && !isOfReset) throw error;
       const fields = { view: view.name, reason: error.message };
       // This instance or another will reset the view, which then reads its inputs from their start.
-      if (!isWaiting && resets === 0) isReplaced = await findReplacedRows(client, compactable, [], signal);
+      if (!isWaiting && resets === 0 && !startsOver)
+        isReplaced = await findReplacedRows(client, compactable, [], signal);
       if (signal.aborted) return;
       if (!(error instanceof OverlapError)) {
         if (resets === RESETS_MAX) throw error;
@@ -141,6 +146,28 @@ async function awaitCapture(
     reported = table;
     report('standby', `the source has not captured the table ${table} yet`);
     await sleep(client.internalCluster().runtime.timers, POLL_MS, signal);
+  }
+}
+
+/** The new query may not fit the rows that the former query of an input has left in its topic. */
+async function awaitViews(
+  { declaration, client, signal, logger, report }: PartContext,
+  view: Step<'view'>,
+  inputs: readonly Step<'view'>[],
+): Promise<void> {
+  for (const step of inputs) {
+    // Without any rows, there is neither a former row to read nor an old result to keep.
+    if ((await countRecords(client.admin(), [view.name, step.name])) === 0) continue;
+    const input = new InputView(client, declaration, step);
+    for (let isFirst = true; !signal.aborted && !(await input.isFinished(signal)); isFirst = false) {
+      if (isFirst)
+        logger.info(
+          { view: view.name, input: step.name },
+          'The view waits until a view that it reads is built',
+        );
+      report('standby', `the view ${step.name} has not been built with its declared query yet`);
+      await sleep(client.internalCluster().runtime.timers, POLL_MS, signal);
+    }
   }
 }
 

@@ -15,9 +15,10 @@ import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
 import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { KEY_FIELDS_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
+import { decodeState } from '../state/codec.ts';
 import { digestOf } from '../state/digest.ts';
 import { INTERNAL_IDS, idOf, type KeyTypes } from '../state/keys.ts';
-import type { Store } from '../state/store.ts';
+import type { Row, Store } from '../state/store.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
 import { pendingScan, type TableView } from '../topology/refresh.ts';
@@ -25,7 +26,7 @@ import type { RawRecord, TaskHost } from '../topology/types.ts';
 
 const MARK = /^(\S+ \S+) (\S+)(?: (.*))?$/s;
 
-const STATUS_ID = `${INTERNAL_IDS.from}status`;
+export const STATUS_ID = `${INTERNAL_IDS.from}status`;
 /** The approximate memory of a row that waits to be deleted, without its key and headers. */
 const STRAY_BYTES = 300;
 /** The number of other writers' rows that one task counts. */
@@ -49,6 +50,9 @@ type Written = readonly [digest: string, key: string | null, fields?: string];
 
 /** The epoch grows when others may have written in this output's place. `swept` says whose rows were deleted since. */
 type Status = readonly [epoch: number, swept: 'none' | 'own' | 'all'];
+
+/** True if the stored text of `STATUS_ID` says that the task has published its table and deleted the former rows. */
+export const hasReplacedRows = (text: string): boolean => (decodeState(text) as Row<Status>)[1][1] !== 'none';
 
 type Stray = Pick<RawRecord, 'partition' | 'timestamp' | 'headers'> & {
   readonly id: string;
