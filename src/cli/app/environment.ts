@@ -4,7 +4,6 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { parseEnv } from 'node:util';
 import type { AnyApp } from '../../app/types.ts';
 import { bootstrapOf } from '../../client/environment.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -25,6 +24,9 @@ const CREDENTIALS = [
   'ODRADEK_TOKEN_FILE',
   'ODRADEK_SECURITY_CLUSTER_SECRET',
 ];
+/** A name, and a value that is either quoted, possibly over several lines, or ends at a comment. */
+const ASSIGNMENT =
+  /^[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)(?:[^\S\n]*=|:(?=\s))[^\S\n]*('(?:\\'|[^'])*'|"(?:\\"|[^"])*"|`(?:\\`|[^`])*`|[^#\n]*)[^\S\n]*(?:#.*)?$/gm;
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -43,12 +45,22 @@ export interface Target {
 /** Returns the variables in a file, or none if there is no such file. */
 export function readEnvFile(path = ENV_FILE): Variables {
   try {
-    return parseEnv(textOf(readFileSync(path))) as Variables;
+    return variablesIn(textOf(readFileSync(path)));
   } catch (error) {
     // A virtual environment of Python often has this name.
     if (!/^(ENOENT|EISDIR)$/.test(Object(error).code)) note(`${path} is ignored: ${asError(error).message}`);
     return {};
   }
+}
+
+/** Follows dotenv. In Node.js 20, `util.parseEnv` loses the variable after a line of spaces or other text. */
+function variablesIn(text: string): Variables {
+  return Object.fromEntries(
+    Array.from(text.replace(/\r\n?/g, '\n').matchAll(ASSIGNMENT), ([, name, given]) => {
+      const value = given.trim().replace(/^(['"`])(.*)\1$/s, '$2');
+      return [name, given.startsWith('"') ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value];
+    }),
+  );
 }
 
 /**

@@ -135,6 +135,18 @@ test('.env may be missing, or a directory', () => {
 });
 
 test.each([
+  ['A=1\n  # A=0\nB=2\n', { A: '1', B: '2' }],
+  ['A=1\r\n \r\n\tB = 2 \r\n', { A: '1', B: '2' }],
+  ['staging settings\nA=1\n=\nB=2', { A: '1', B: '2' }],
+  ['A=\nB= # none\nC=""\nD=a=b#c\nD.e-f: g', { A: '', B: '', C: '', D: 'a=b', 'D.e-f': 'g' }],
+  ['A="1\r\n  # 2\r\n\r\nB=3" # "4"\nC=\'5\n6\'\nD=`7\n8`', { A: '1\n  # 2\n\nB=3', C: '5\n6', D: '7\n8' }],
+  ['A="1\\n2"\nB=\'1\\n2\'\nC="a \\"#\\""', { A: '1\n2', B: '1\\n2', C: 'a \\"#\\"' }],
+  ['A="open\nB=2\nC="{"a":1}"\nB=3', { A: '"open', B: '3', C: '{"a":1}' }],
+])('.env is read as dotenv reads it: %j', (text, variables) => {
+  expect(readEnvFile(join(new Project({ '.env': text }).directory, '.env'))).toEqual(variables);
+});
+
+test.each([
   ['postgres://me:a/b?c@d@db.invalid:5433/shop?password=secret', 'shop at db.invalid:5433'],
   ['postgres:///shop?host=/run/postgresql', 'shop at /run/postgresql'],
   ['host=db password=secret', 'of an invalid URL'],
