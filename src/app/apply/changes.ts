@@ -7,7 +7,7 @@ import {
   TOPIC_CONFIGS,
   topicConfigProblem,
 } from '../../cluster/metadata/topic-config.ts';
-import type { QueueModel, ScheduleTiming } from '../model.ts';
+import type { QueueModel, ScheduleTiming, TopicModel } from '../model.ts';
 import type { MarkedPart } from './mark.ts';
 import type {
   Affected,
@@ -17,10 +17,12 @@ import type {
   Findings,
   Observed,
   ObservedConfigs,
+  ObservedTopic,
 } from './types.ts';
 
 /** The cluster and the tools for reassignments set these, so they stay although they are not declared. */
 const OPERATIONAL = /^keep\.tombstones$|\.throttled\.replicas$/;
+const KEEP_TOMBSTONES = 'keep.tombstones';
 const STATUS_RETENTION = 'job.status.retention.ms';
 const NONE: ObservedConfigs = new Map();
 
@@ -77,7 +79,11 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
       name,
       canonicalTopicConfig(name, value),
     ]);
-    const changes = differences(configs, Object.fromEntries([...unset, ...set]));
+    // The cluster sets this only on a topic that is compacted already, and later nothing shows that keys have moved.
+    const grows = (topic.partitions ?? 0) > existing.partitions;
+    const implied = grows && !isCompacted(topic) ? [[KEEP_TOMBSTONES, 'true']] : [];
+    const changes = differences(configs, Object.fromEntries([...unset, ...implied, ...set]));
+    found.notes.push(...movedKeyWarnings(topic, existing));
     losses.push(...lossesOf(configs, changes));
     const retention = changes.find(({ name }) => name === 'retention.ms');
     const isByAge = retention && losses.every((loss) => loss.startsWith(`${retention.name} `));
@@ -95,6 +101,25 @@ export function changesOf(subject: Subject, observed: Observed, consent: Consent
   for (const loss of losses)
     if (consent.deleteData) found.notes.push(`${title} loses data: ${loss}.`);
     else problems.push(`${title} would lose data: ${loss}. Declare the current value, or use --delete-data.`);
+}
+
+const isCompacted = (topic: TopicModel | undefined): boolean =>
+  topic?.configs['cleanup.policy']?.includes('compact') ?? false;
+
+/** Warns if compaction starts on a topic whose keys may have moved. The cluster does not record added partitions. */
+function movedKeyWarnings(
+  topic: TopicModel,
+  { configs = NONE, partitions, isUnused }: ObservedTopic,
+): string[] {
+  const startsCompaction = isCompacted(topic) && !configs.get('cleanup.policy')?.value.includes('compact');
+  if (!startsCompaction || partitions === 1 || isUnused) return [];
+  const subject = `Warning: if the topic ${topic.name} has ever gained partitions`;
+  const isKept = (topic.configs[KEEP_TOMBSTONES] ?? configs.get(KEEP_TOMBSTONES)?.value) === 'true';
+  return [
+    isKept
+      ? `${subject}, a moved key can have two rows in a view. Choose a new name for a topic that views read.`
+      : `${subject}, deleted keys can reappear, and a moved key can have two rows in a view. Declare configs: { '${KEEP_TOMBSTONES}': true }, or choose a new name if views read it.`,
+  ];
 }
 
 /** A queue cannot use a plain topic, and the topic of a queue deletes the records that its workers finish. */
@@ -138,8 +163,7 @@ function planLayout(
     found.problems.push(
       `${title} has ${existing.partitions} partitions, which cannot be reduced to ${partitions}. Declare ${existing.partitions}, or choose a new name.`,
     );
-  const isTable =
-    topic?.configs['cleanup.policy']?.includes('compact') && (part.kind !== 'topic' || readers.length > 0);
+  const isTable = isCompacted(topic) && (part.kind !== 'topic' || readers.length > 0);
   if (partitions > existing.partitions && isTable)
     found.problems.push(
       `${title} cannot get more partitions, because a moved key would have two rows. Choose a new name.`,
@@ -235,7 +259,7 @@ function lossesOf(configs: ObservedConfigs, changes: readonly Change[]): string[
   else if (has(after, 'compact')) {
     for (const name of ['delete.retention.ms', 'min.compaction.lag.ms'])
       losses.push(...fall(name, before(name), after(name)));
-    if (ends('keep.tombstones')) losses.push('its tombstones expire');
+    if (ends(KEEP_TOMBSTONES)) losses.push('its tombstones expire');
   }
   if (ends('remote.storage.enable')) losses.push('its records in tiered storage are deleted');
   return losses;

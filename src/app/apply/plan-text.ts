@@ -49,7 +49,7 @@ export function stepLines(step: Step): string[] {
       return [`- drop the replication slot and the publication odradek_${step.part.source}`];
     case 'delete':
       return [
-        `- delete ${part}`,
+        `- delete ${step.isMoved ? 'the former group of ' : ''}${part}`,
         ...(step.group ? [`    group ${step.group}`] : []),
         ...step.topics.map(({ name }) => `    topic ${name}`),
       ];

@@ -229,12 +229,17 @@ class Planner {
       );
       return !prune;
     }
-    const deletion = this.#deletionOf(part);
+    const isMoved = part.kind === 'sink' && this.#live.some((each) => idOf(each) === idOf(part));
+    const deletion = { ...this.#deletionOf(part), ...(isMoved && { isMoved }) };
     if (prune && this.#observed.groups.get(deletion.group ?? '')?.isActive)
-      problems.push(`${subject} is still running. Stop the old instances before you use --prune.`);
+      problems.push(
+        `${subject} is still running${isMoved ? ' with its former destination' : ''}. Stop the old instances before you use --prune.`,
+      );
     if (!prune || !deleteData) {
       notes.push(
-        `${subject} is no longer declared, and ${isTaken ? 'its state stays' : 'stays'} until --prune --delete-data.`,
+        isMoved
+          ? `${subject} no longer writes to its former destination, whose group ${part.group} stays until --prune --delete-data.`
+          : `${subject} is no longer declared, and ${isTaken ? 'its state stays' : 'stays'} until --prune --delete-data.`,
       );
       return true;
     }
@@ -248,7 +253,8 @@ class Planner {
       notes.push(
         `The database keeps the table ${part.table}, with any undelivered messages. Drop it in a migration.`,
       );
-    if (part.kind === 'sink') notes.push(`The destination of the sink ${part.name} keeps its data.`);
+    if (part.kind === 'sink')
+      notes.push(`The ${isMoved ? 'former ' : ''}destination of the sink ${part.name} keeps its data.`);
     steps.push(deletion);
     return false;
   }

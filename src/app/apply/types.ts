@@ -101,6 +101,8 @@ type PartStep =
   | {
       readonly type: 'delete';
       readonly group: string | undefined;
+      /** Set for a sink that is still declared, with another destination. */
+      readonly isMoved?: true;
       readonly topics: readonly { readonly name: string; readonly topicId: string }[];
     };
 

@@ -120,6 +120,62 @@ test('the plan counts the records and jobs that it would delete or copy', async 
   expect(deletion).toContain('deletes 3 unfinished jobs');
 });
 
+test('the plan says what remains of a sink that gets another destination', async () => {
+  const { apply } = await setUp();
+  const model = (...groups: string[]) =>
+    appOf('a', {
+      topics: [topic('orders')],
+      sinks: groups.map((group) => ({ name: 'copy', kind: 'postgres', from: 'orders', group })),
+    });
+  await apply(model('a.1.sink'));
+  const moved = await apply(model('a.2.sink'));
+  expect(moved).toMatch(
+    /fill the new destination.*former destination.*group a\.1\.sink stays until --prune/s,
+  );
+  expect(moved).not.toContain('no longer declared');
+  expect(await apply(model('a.1.sink'))).toContain('group a.2.sink stays');
+  const pruned = await apply(model('a.1.sink'), { prune: true, deleteData: true });
+  expect(pruned).toContain('- delete the former group of sink copy');
+  expect(pruned).toContain('The former destination of the sink copy keeps its data.');
+  expect(await apply(model())).toContain('The sink copy is no longer declared');
+});
+
+test('deleted keys stay deleted if a topic is compacted after it has gained partitions', async () => {
+  const { admin, apply } = await setUp();
+  const model = (partitions: number, configs = {}) =>
+    appOf('a', { topics: [topic('keys', { partitions, configs })] });
+  const compact = { 'cleanup.policy': 'compact' };
+  const kept = async () =>
+    (await admin.describeConfigs({ topic: 'keys' })).find(({ name }) => name === 'keep.tombstones')?.value;
+  const again = () => apply(appOf('a'), { prune: true, deleteData: true });
+
+  await apply(model(1));
+  expect(await apply(model(4), { moveKeys: true })).toContain('keep.tombstones: false -> true');
+  expect(await apply(model(4, compact), { deleteData: true })).toMatch(/Warning: .*two rows/);
+  expect(await kept()).toBe('true');
+
+  // The controller sets it.
+  await again();
+  await apply(model(1, compact));
+  await apply(model(4, compact), { moveKeys: true });
+  expect(await apply(model(4, compact))).toBe('');
+  expect(await kept()).toBe('true');
+
+  await again();
+  await apply(model(1));
+  await admin.createPartitions('keys', 4);
+  expect(await apply(model(4, compact), { deleteData: true })).toMatch(/Warning: .*'keep.tombstones': true/);
+
+  await again();
+  await apply(model(1));
+  expect(await apply(model(1, compact), { deleteData: true })).not.toContain('Warning');
+
+  await again();
+  await apply(model(1));
+  await apply(model(4, { 'keep.tombstones': 'false' }), { moveKeys: true });
+  expect(await kept()).toBe('false');
+});
+
 test('a rollback keeps a retention that the later version has raised, until --delete-data', async () => {
   const { admin, apply } = await setUp();
   const model = (days?: number) =>
