@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type ApplyOptions, applyApp, planApp } from '../../app/apply/apply.ts';
+import { sinkFindings } from '../../app/apply/connectors.ts';
 import { sqlOf } from '../../app/apply/database.ts';
 import { MarkLock } from '../../app/apply/mark-store.ts';
 import { catchUp } from '../../app/apply/observe.ts';
@@ -11,6 +12,7 @@ import { planLines, planSummary } from '../../app/apply/plan-text.ts';
 import { ApplyError, type Plan } from '../../app/apply/types.ts';
 import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { expandHome, ONE_ADDRESS_ENV } from '../options.ts';
@@ -91,8 +93,14 @@ export async function runApply(options: Options): Promise<void> {
       'The database was not checked, because DATABASE_URL is not set.',
       ...(sql && differs ? ['It needs this SQL, which --sql prints alone:', sql] : []),
     );
-  if (json) sayJson({ ...header, steps, problems, notes, sql, databaseProblem: database ?? null });
-  if (check && (differs || database)) process.exitCode = EXIT_DRIFT;
+  const ofSinks = await sinkFindings(app, model);
+  for (const { text, isProblem } of ofSinks) {
+    print(`Warning: ${printable(text)}`);
+    if (!isProblem) notes.push(`Warning: ${text}`);
+  }
+  const lacks = [database ?? [], ...ofSinks.map(({ text, isProblem }) => (isProblem ? text : []))].flat();
+  if (json) sayJson({ ...header, steps, problems, notes, sql, databaseProblem: lacks.join('\n') || null });
+  if (check && (differs || lacks.length > 0)) process.exitCode = EXIT_DRIFT;
 }
 
 /** Returns what the database lacks, with the SQL that adds it. A deployment may have no route to the database. */

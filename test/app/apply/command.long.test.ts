@@ -1,6 +1,8 @@
 /** `odradek apply` as a user runs it, and what it does to the database. */
 
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -107,6 +109,55 @@ test.skipIf(!hasPostgres)(
       expect((await left()).length > 0).toBe(smaller === one);
     }
     expect(await client.admin().listTopics()).toMatchObject([{ name: '_applications' }]);
+  },
+);
+
+test.skipIf(!hasPostgres)(
+  'the command reports a sink that could not start, and changes nothing in its database (needs PostgreSQL)',
+  async () => {
+    const [postgres, { cluster }] = await Promise.all([startPostgres(), securedCluster()]);
+    await postgres.sql('CREATE TABLE narrow (id int PRIMARY KEY)');
+    const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+    onTestFinished(() => void silent.close());
+    await once(silent, 'listening');
+    const directory = mkdtempSync(join(tmpdir(), 'apply-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const file = join(directory, 'app.mjs');
+    const declare = (sinks: Record<string, object>) =>
+      writeFileSync(
+        file,
+        `import { defineApp, typed } from '${pathToFileURL(join(root, 'dist/app/index.js'))}';
+    export default Object.entries(${JSON.stringify(sinks)}).reduce(
+      (app, [name, postgres]) => app.sink(name, { from: 'keys', postgres }),
+      defineApp({ name: 'a', edition: 2027, database: '${postgres.url}' }).topic('keys', { value: typed(), compact: true }));`,
+      );
+    const apply = (...args: string[]) =>
+      runBin('odradek', ['apply', file, '--bootstrap', cluster.bootstrap, ...args]);
+
+    const usable = {
+      fresh: { mode: 'copy' },
+      fitting: { table: 'narrow', primaryKey: ['id'] },
+      unset: { url: '' },
+      far: { url: `postgres://me@127.0.0.1:${(silent.address() as AddressInfo).port}/a` },
+    };
+    declare(usable);
+    expect(await apply()).toMatchObject({ status: 0 });
+    expect(await apply('--check')).toMatchObject({
+      status: 0,
+      stdout: expect.stringMatching(
+        /^The cluster matches .*\nWarning: .* sink far could not be checked: .*\n$/,
+      ),
+    });
+
+    const missing = Object.assign(new URL(postgres.url), { pathname: '/missing' }).href;
+    declare({ narrow: {}, lost: { url: missing } });
+    const reported = expect.stringMatching(
+      /sink narrow could not start: .*no column "record_key".*sink lost could not start: database "missing" does not/s,
+    );
+    expect(await apply()).toMatchObject({ status: 0, stdout: reported });
+    const { status, stdout } = await apply('--check', '--json');
+    expect([status, JSON.parse(stdout)]).toMatchObject([3, { steps: [], databaseProblem: reported }]);
+    expect(await postgres.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")).toHaveLength(1);
   },
 );
 

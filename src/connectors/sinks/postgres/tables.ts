@@ -119,6 +119,16 @@ export class Tables {
   }
 
   /**
+   * Checks a topic's table if it exists, and changes nothing.
+   * @throws SinkError if the table does not match the sink's settings
+   */
+  async check(topic: string): Promise<void> {
+    const name = this.qualified(this.#settings.table ?? topic);
+    const found = await this.#read(name);
+    if (found) await this.#existing(name, found);
+  }
+
+  /**
    * Adds columns, or creates the table if it does not exist. Tolerates another process doing the same
    * concurrently.
    */
