@@ -13,10 +13,15 @@ import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
 import { commandRecord, statusTopicOf, trackingText } from '../../protocol/queues/job-tracking.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
+import { MOVE_METRICS } from '../share/move-metrics.ts';
 import type { CatchUp } from './catch-up.ts';
-import type { Letter, LetterSink, RelaySource } from './relay.ts';
+import type { Letter, LetterSink, RelayHost, RelaySource } from './relay.ts';
 import type { StatusWriter } from './status-writer.ts';
 import type { Ticket } from './tracked-job.ts';
+
+const NOTE_INTERVAL_MS = 60_000;
+
+type Host = Pick<RelayHost, 'clock' | 'logger' | 'meter'>;
 
 interface Owner {
   readonly writer: StatusWriter;
@@ -24,13 +29,16 @@ interface Owner {
 }
 
 export class LetterWriter implements LetterSink {
+  readonly #host: Host;
   readonly #open: () => TransactionalWriter;
   readonly #owner: Owner;
   readonly #source: RelaySource;
   /** Most queues never need it. */
   #transactions: TransactionalWriter | undefined;
+  #noteAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(open: () => TransactionalWriter, owner: Owner, source: RelaySource) {
+  constructor(host: Host, open: () => TransactionalWriter, owner: Owner, source: RelaySource) {
+    this.#host = host;
     this.#open = open;
     this.#owner = owner;
     this.#source = source;
@@ -76,7 +84,19 @@ export class LetterWriter implements LetterSink {
         await send(unsent.flatMap(({ ticket, record }) => [record, this.#noticeOf(ticket)]));
       })
       .catch((error: unknown) => (unsent.length === 0 ? undefined : Promise.reject(error)));
+    this.#report(unsent);
     await catchUp.untilCommitted();
+  }
+
+  /** No worker reports a parent that has failed with its child. */
+  #report(written: readonly Letter[]): void {
+    const { clock, logger, meter } = this.#host;
+    for (const { ticket } of written)
+      meter.counter(MOVE_METRICS.deadLetters, ticket.job.queue, ticket.topic).add(1);
+    if (!written[0] || clock.monotonicMs() < this.#noteAtMs) return;
+    this.#noteAtMs = clock.monotonicMs() + NOTE_INTERVAL_MS;
+    const { job, topic } = written[0].ticket;
+    logger.info({ group: job.queue, topic, id: job.id, count: written.length }, 'Wrote dead letters');
   }
 
   /** The job is read again, because it may have left the cache. */

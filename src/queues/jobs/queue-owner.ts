@@ -82,6 +82,7 @@ export class QueueOwner {
       onDoubt: (...where) => this.#strayTickets.onDoubt(...where),
     });
     const letters = new LetterWriter(
+      host,
       () => host.writer(`letters.${replica.log.topicId}`),
       this,
       this.#placements,

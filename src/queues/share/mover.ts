@@ -101,6 +101,7 @@ class PartitionMover {
   #unblockAtMs = 0;
   #warnAtMs = Number.NEGATIVE_INFINITY;
   #noteShortenedAtMs = Number.NEGATIVE_INFINITY;
+  #noteLettersAtMs = Number.NEGATIVE_INFINITY;
   /** A mover that cannot make progress is `paused` until the next tick. */
   #state: 'idle' | 'moving' | 'paused' = 'idle';
   #timer: Timer | undefined;
@@ -228,7 +229,21 @@ class PartitionMover {
       return;
     }
     const metric = this.#kind === 'dead' ? MOVE_METRICS.deadLetters : MOVE_METRICS.delayedRetries;
-    this.#options.meter?.counter(metric, source.groupId, this.#topicName).add(new Set(copies.values()).size);
+    const moved = [...new Set(copies.values())];
+    this.#options.meter?.counter(metric, source.groupId, this.#topicName).add(moved.length);
+    if (this.#kind === 'dead') this.#noteLetters(moved);
+  }
+
+  /** No worker logs a job that has crashed it. The error is left out, because it can quote the record. */
+  #noteLetters(moved: readonly MovableRecord[]): void {
+    const { clock, logger } = this.#options;
+    if (clock.monotonicMs() < this.#noteLettersAtMs) return;
+    this.#noteLettersAtMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
+    const { groupId: group, partition } = this.#source;
+    logger.info(
+      { group, topic: this.#topicName, partition, offset: moved[0]?.offset, count: moved.length },
+      'Wrote dead letters',
+    );
   }
 
   /** Removes the copies of records that were retried or deleted since they were listed. */

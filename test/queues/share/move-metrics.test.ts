@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import type { Logger } from '../../../src/platform/ports.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('moves out of a compressed batch and records near retention appear in /metrics', async () => {
@@ -32,4 +34,28 @@ test('moves out of a compressed batch and records near retention appear in /metr
   await eventually('dead_letters_total').toBe(2);
   await eventually('delayed_retries_total').toBe(1);
   await eventually('records_near_retention').toBe(0);
+});
+
+test('a node counts and logs dead letters, including a parent that no worker has run', async () => {
+  const lines: object[] = [];
+  const info = (fields: object, message: string) => {
+    if (message.startsWith('Wrote dead letters')) lines.push(fields);
+  };
+  const logger: Logger = { ...silentLogger, info, child: () => logger };
+  await using cluster = await startCluster({ logger });
+  const client = cluster.client();
+  const counted = async (group: string) => {
+    const page = await (await fetch(`${cluster.node(1).url.replace('ws', 'http')}/metrics`)).text();
+    const series = new RegExp(`^odradek_share_dead_letters_total\\{group="${group}".*\\} (\\d+)$`, 'gm');
+    return [...page.matchAll(series)].reduce((sum, [, count]) => sum + Number(count), 0);
+  };
+  client.queue('children').work(() => Promise.reject(new UnrecoverableError('bad')));
+  const parents = client.queue('parents');
+  await parents.addFlow({ jobId: 'parent', value: 1, children: [{ queue: 'children', value: 2 }] });
+  await expect.poll(async () => (await parents.deadLetters.list()).letters).toHaveLength(1);
+  for (const group of ['children', 'parents']) {
+    await expect.poll(() => counted(group), { message: group }).toBe(1);
+    expect(lines).toContainEqual(expect.objectContaining({ group, count: 1 }));
+  }
+  expect(lines).toContainEqual(expect.objectContaining({ id: 'parent' }));
 });
