@@ -75,24 +75,6 @@ test('the only worker runs earlier jobs without a field that has been removed', 
   expect(await jobs.waitForJob('earlier')).toEqual({ n: 1 });
 });
 
-test('the only worker fails an earlier job that its schema rejects, and a wider schema can run it', async () => {
-  const { deploy, warnings } = await securedCluster();
-  const versionOf = (value: z.ZodType) =>
-    defineApp(SHOP)
-      .queue('jobs', { value, attempts: 1, operator: true })
-      .worker('jobs', () => 'done');
-  await (await deploy(wide)).queues.jobs.add({ n: 1, old: 1 }, { jobId: 'earlier' });
-  const strict = await deploy(versionOf(z.strictObject({ n: z.int() })));
-  await expect.poll(() => warnings).toEqual([expect.stringMatching(/^A job failed permanently/)]);
-  await expect(strict.queues.jobs.waitForJob('earlier')).rejects.toThrow('Unrecognized key: "old"');
-  await strict.close();
-
-  const { jobs } = (await deploy(versionOf(z.object({ n: z.int(), old: z.int().optional() })))).queues;
-  await expect.poll(async () => (await jobs.deadLetters.list()).letters).toHaveLength(1);
-  await jobs.deadLetters.redrive('all');
-  await expect.poll(() => jobs.getJob('earlier')).toMatchObject({ result: 'done' });
-});
-
 test.each([{}, { jobId: 'newer' }])(
   'a job %o that waits for a newer worker spends no rate limit',
   async (id) => {

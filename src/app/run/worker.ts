@@ -93,15 +93,13 @@ function checkedHandler(
   const what = `a job of ${name}`;
 
   /**
-   * True if a job from before this worker started should no longer wait. With no other worker, none can accept it.
-   * Beside others, an invalid job keeps waiting, because it would fail here, and old workers may still run it.
-   *
    * An unknown key is one that this version has removed, or that a newer one has added. A job from before this worker
    * started can only have the latter if an old version restarts during a deployment, beside the new workers.
    */
   const isFromEarlierVersion = async (job: Job): Promise<boolean> =>
     job.timestamp <= startedAtMs &&
-    ((clock.wallMs() - startedAtMs > HANDOVER_MS && matches(value, job.value, what)) || (await isAlone()));
+    matches(value, job.value, what) &&
+    (clock.wallMs() - startedAtMs > HANDOVER_MS || (await isAlone()));
 
   const valueOfOtherVersion = async (
     job: Job,
