@@ -24,9 +24,8 @@ const CREDENTIALS = [
   'ODRADEK_TOKEN_FILE',
   'ODRADEK_SECURITY_CLUSTER_SECRET',
 ];
-/** A name, and a value that is either quoted, possibly over several lines, or ends at a comment. */
-const ASSIGNMENT =
-  /^[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)(?:[^\S\n]*=|:(?=\s))[^\S\n]*('(?:\\'|[^'])*'|"(?:\\"|[^"])*"|`(?:\\`|[^`])*`|[^#\n]*)[^\S\n]*(?:#.*)?$/gm;
+/** The start of a line that assigns a variable, up to its value. */
+const NAME = /^[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s))[ \t]*/;
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -53,14 +52,34 @@ export function readEnvFile(path = ENV_FILE): Variables {
   }
 }
 
-/** Follows dotenv. In Node.js 20, `util.parseEnv` loses the variable after a line of spaces or other text. */
+/** Reads the syntax of dotenv. In Node.js 20, `util.parseEnv` loses the variable after a line of spaces or other text. */
 function variablesIn(text: string): Variables {
-  return Object.fromEntries(
-    Array.from(text.replace(/\r\n?/g, '\n').matchAll(ASSIGNMENT), ([, name, given]) => {
-      const value = given.trim().replace(/^(['"`])(.*)\1$/s, '$2');
-      return [name, given.startsWith('"') ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value];
-    }),
-  );
+  const variables = new Map<string, string>();
+  const lines = text.split(/\r\n?|\n/);
+  for (let at = 0; at < lines.length; at++) {
+    const [start, name] = NAME.exec(lines[at] as string) ?? [];
+    if (start === undefined || name === undefined) continue;
+    const rest = [(lines[at] as string).slice(start.length), ...lines.slice(at + 1)].join('\n');
+    const quoted = quotedValue(rest);
+    const value = quoted ?? (rest.split(/[#\n]/, 1)[0] as string).trim();
+    at += value.split('\n').length - 1;
+    variables.set(name, rest[0] === '"' ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value);
+  }
+  return Object.fromEntries(variables);
+}
+
+/** Returns the text between the first character and the next such quote that only a comment follows on its line. */
+function quotedValue(text: string): string | undefined {
+  const quote = /^['"`]/.exec(text)?.[0];
+  if (!quote) return undefined;
+  for (let end = text.indexOf(quote, 1); end > 0; end = text.indexOf(quote, end + 1)) {
+    const value = text.slice(1, end);
+    const isEscaped = value.endsWith('\\');
+    if ((isEscaped ? /^[ \t]*(\n|$)/ : /^[ \t]*(#|\n|$)/).test(text.slice(end + 1))) return value;
+    // A quote in the middle of a later line belongs to another variable.
+    if (!isEscaped && value.includes('\n')) return undefined;
+  }
+  return undefined;
 }
 
 /**
