@@ -150,10 +150,14 @@ const issuedAtMsOf = ({ iatBackdateMs = 0 }: TokenRules, iat: number): number =>
 
 /**
  * Returns the principal of a token's payload.
- * @param groupsSource the claims that have the groups, if the payload does not
+ * @param groups the user's groups, if they do not come from the payload alone
  * @throws Error if its name or its groups are unusable, or it lacks a required claim
  */
-export function tokenPrincipal(rules: TokenRules, payload: JWTPayload, groupsSource?: object): Principal {
+export function tokenPrincipal(
+  rules: TokenRules,
+  payload: JWTPayload,
+  groups?: readonly string[],
+): Principal {
   const name = nameIn(payload, rules.subClaimName);
   if (name === '*' && rules.name !== undefined) throw new Error('the user name * is reserved');
   // Amazon Cognito sends the flag as a string.
@@ -179,8 +183,8 @@ export function tokenPrincipal(rules: TokenRules, payload: JWTPayload, groupsSou
     ...(isDisputed(rules, payload) && { isDisputed: true }),
   };
   if (rules.groupsClaimName === undefined) return principal;
-  const groups = groupsOf(groupsSource ? holderOf(groupsSource) : principal, rules.groupsClaimName);
-  return { ...principal, groups: groups.map((group) => `${typeAt(GROUP, rules.name)}:${group}`) };
+  const names = groups ?? groupsIn(payload, rules.groupsClaimName);
+  return { ...principal, groups: names.map((group) => `${typeAt(GROUP, rules.name)}:${group}`) };
 }
 
 const hasScope = ({ scopeClaimName, requiredScope }: TokenRules, payload: JWTPayload): boolean =>
@@ -209,14 +213,19 @@ export function mentionsGroups(payload: object, claimName: string): boolean {
 const omitsGroups = (holder: Principal, claimName: string): boolean =>
   claimOf(holder, `_claim_names.${claimName}`) !== undefined ||
   (claimName === 'groups' &&
-    !claimOf(holder, claimName) &&
+    !claimOf(holder, claimName)?.values.length &&
     hasClaimValue(holder.claims ?? new Map(), 'hasgroups', 'true'));
 
-/** Rejects a token whose groups are not all known, because a group that is left out could have a DENY entry. */
-function groupsOf(principal: Principal, claimName: string): string[] {
-  const { values = [], hasOtherType = false } = claimOf(principal, claimName) ?? {};
+/**
+ * Returns the groups of a payload together with `others`.
+ * @throws Error if they are not all known, because a group that is left out could have a DENY entry
+ */
+export function groupsIn(payload: object, claimName: string, others: readonly string[] = []): string[] {
+  const holder = holderOf(payload);
+  const { values: own = [], hasOtherType = false } = claimOf(holder, claimName) ?? {};
+  const values = [...new Set([...others, ...own])];
   if (hasOtherType) throw new Error(`its claim ${claimName} must be a string or a list of strings`);
-  const isOmitted = omitsGroups(principal, claimName);
+  const isOmitted = omitsGroups(holder, claimName);
   if (isOmitted || values.length > GROUPS_MAX || values.join('').length > GROUPS_CHARS_MAX)
     throw new Error(
       `its claim ${claimName} must list all groups, at most ${GROUPS_MAX} with ${GROUPS_CHARS_MAX} characters; filter them at the issuer`,
@@ -256,7 +265,9 @@ async function verified(token: string, { issuers, clock }: TokenCheck) {
       issuedAtMsOf(issuer, payload.iat ?? 0) > nowMs + CLOCK_SKEW_SECONDS * 1000
     )
       throw new Error(
-        `its claim iat is in the future; check ${issuer.iatBackdateMs ? 'iatBackdateMs and ' : ''}the clocks of the issuer and this node`,
+        issuer.iatBackdateMs
+          ? 'its claim iat plus iatBackdateMs is in the future; lower iatBackdateMs unless the issuer backdates all tokens by that time, or check the clocks of the issuer and this node'
+          : 'its claim iat is in the future; check the clocks of the issuer and this node',
       );
     if (!hasScope(issuer, payload)) throw new Error(`it lacks the scope ${requiredScope}`);
     return { principal: tokenPrincipal(issuer, payload), untilMs };

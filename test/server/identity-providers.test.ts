@@ -120,13 +120,33 @@ describe('the groups of a console session', () => {
 
   test.each<[string, Setup]>([
     ["Keycloak's access token", { accessToken: { aud: 'account', ...roles('support') } }],
-    ['the ID token first', { idToken: roles('support'), userInfo: 500, accessToken: roles('other') }],
-    ['UserInfo next', { userInfo: roles('support'), accessToken: roles('other') }],
+    ['the access token, beside an empty list', { idToken: roles(), accessToken: roles('support') }],
+    ['the ID token, if UserInfo rejects an opaque token', { idToken: roles('support'), userInfo: 401 }],
+    [
+      'the ID token, beside an access token with other keys',
+      { idToken: roles('support'), accessToken: roles('other'), accessTokenSecret: SECRET.toUpperCase() },
+    ],
     ['UserInfo, beside an empty parent', { idToken: { realm_access: {} }, userInfo: roles('support') }],
     ['an access token that UserInfo rejects', { userInfo: 401, accessToken: roles('support') }],
   ])('come from %s', async (_, setup) => {
     const { logIn } = await start({ issuer, ...setup });
     expect(await logIn()).toMatchObject({ name: 'ada', groups: support });
+  });
+
+  test('are those of all sources, so that none hides a deny entry', async () => {
+    const setup = { idToken: roles('c'), userInfo: roles('b', 'c'), accessToken: roles('a') };
+    const { logIn } = await start({ issuer, ...setup });
+    expect((await logIn()).groups).toEqual(['Group@staff:a', 'Group@staff:b', 'Group@staff:c']);
+  });
+
+  test.each<[string, Setup]>([
+    ['UserInfo fails', { userInfo: 500 }],
+    ['the access token omits them', { accessToken: { _claim_names: { 'realm_access.roles': 'src1' } } }],
+    ['they would be too many', { accessToken: roles(...Array.from({ length: 256 }, (_, at) => `${at}`)) }],
+  ])('are those of the ID token, with a warning, if %s', async (_, setup) => {
+    const { logIn, messages } = await start({ issuer, idToken: roles('support'), ...setup });
+    expect(await logIn()).toMatchObject({ name: 'ada', groups: support });
+    expect(messages()).toContain('A console login ignores a source of groups, so deny entries may not apply');
   });
 
   test.each<[string, Setup]>([
@@ -140,8 +160,14 @@ describe('the groups of a console session', () => {
   });
 
   test.each<[string, Setup]>([
-    ['signature', { accessToken: roles('support'), accessTokenSecret: SECRET.toUpperCase() }],
+    [
+      'invalid access token: signature',
+      { accessToken: roles('support'), accessTokenSecret: SECRET.toUpperCase() },
+    ],
     ['must list all groups', { accessToken: { _claim_names: { 'realm_access.roles': 'src1' } } }],
+    ['invalid access token', { idToken: roles(), accessToken: { realm_access: { roles: {} } } }],
+    ['invalid UserInfo response', { userInfo: { realm_access: { roles: {} } } }],
+    ['invalid ID token', { idToken: { realm_access: { roles: {} } }, accessToken: roles('support') }],
     ['UserInfo', { userInfo: 401 }],
     ['UserInfo', { userInfo: 401, accessToken: { aud: 'account' } }],
     ['HTTP 500', { userInfo: 500, accessToken: {} }],
@@ -154,6 +180,7 @@ describe('the groups of a console session', () => {
 test("Entra ID's hasgroups marks omitted groups, but not omitted roles", async () => {
   const { present } = await start({ issuer: { groupsClaimName: 'groups' } });
   expect(await present({ hasgroups: true })).toContain('must list all groups');
+  expect(await present({ hasgroups: true, groups: [] })).toContain('must list all groups');
   expect(await present()).toBe('accepted');
   const withRoles = await start({ issuer: { groupsClaimName: 'roles' } });
   expect(await withRoles.present({ hasgroups: true })).toBe('accepted');
@@ -167,7 +194,7 @@ test("Entra ID's backdated tokens are accepted after an end of sessions, and ear
   expect(await present(earlier)).toContain('issued before');
   expect(await present({ iat: nowSeconds() + 2 - 300 })).toBe('accepted');
   // Otherwise a wrong value would keep revoked tokens valid unnoticed.
-  expect(await present()).toContain('iatBackdateMs');
+  expect(await present()).toContain('lower iatBackdateMs');
 });
 
 describe('requiredClaims', () => {

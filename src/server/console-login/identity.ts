@@ -2,8 +2,10 @@
 
 import { compactVerify, decodeJwt, type JWTPayload } from 'jose';
 import type { Logger } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors/errors.ts';
 import { type Principal, principalText } from '../../security/principal.ts';
 import {
+  groupsIn,
   type Issuer,
   isForCluster,
   mentionsGroups,
@@ -11,6 +13,8 @@ import {
   unmetClaim,
 } from '../../security/tokens.ts';
 import { type ProviderLogin, reasonOf } from './provider.ts';
+
+const USER_INFO = 'UserInfo response';
 
 /** Entra ID knows a scope as `api://ID/NAME` in requests and responses, but as `NAME` in tokens. */
 const isUriOf = (name: string, scope: string): boolean => scope.includes('://') && scope.endsWith(`/${name}`);
@@ -21,8 +25,8 @@ export function requestedScopes(scopes: readonly string[], { requiredScope }: Is
 }
 
 /**
- * Each claim comes from the ID token, or else from UserInfo. Only the groups can also come from the access token, which
- * is the only place where Keycloak puts roles by default. Without them, the user's deny entries would not apply.
+ * Each claim comes from the ID token, or else from UserInfo. The groups come from both and from the access token,
+ * which is the only place where Keycloak puts roles by default. A group that is left out could have a deny entry.
  */
 export async function loginPrincipal(
   login: ProviderLogin,
@@ -49,21 +53,74 @@ export async function loginPrincipal(
   // Entra ID's UserInfo accepts only tokens for Microsoft Graph. A token for the cluster has all that a client would get.
   if (!userInfo && !(access && isForCluster(issuer, access)))
     throw new Error("the provider's UserInfo endpoint has rejected the access token");
-  const groupsSource = [claims, userInfo, access].find((source) => source && hasGroups(source));
-  if (!userInfo || (access && groupsSource === access)) await compactVerify(accessToken, keys);
+  const verifyAccessToken = () => compactVerify(accessToken, keys);
+  if (!userInfo) await verifyAccessToken().catch((error) => rejectAs('access token', error));
+
+  const configKey = `security.issuers.${issuer.name}.groupsClaimName`;
+  const ignore = (source: string, error: unknown): undefined =>
+    void logger.warn(
+      { source, subject: claims.sub, reason: reasonOf(error), configKey },
+      'A console login ignores a source of groups, so deny entries may not apply',
+    );
+  let groups: string[] | undefined;
+  if (groupsClaimName !== undefined) {
+    const info = isComplete ? await login.userInfo().catch((error) => ignore(USER_INFO, error)) : userInfo;
+    const sources = [
+      { name: 'ID token', claims },
+      { name: USER_INFO, claims: info },
+      { name: 'access token', claims: access, verify: verifyAccessToken },
+    ];
+    groups = await groupsOfAll(sources, groupsClaimName, ignore);
+  }
 
   try {
-    const principal = tokenPrincipal(issuer, { ...client, ...userInfo, ...claims }, groupsSource);
+    const principal = tokenPrincipal(issuer, { ...client, ...userInfo, ...claims }, groups);
     // Most providers omit an empty list, so this is no reason to reject the login.
-    if (!groupsSource)
+    if (groupsClaimName !== undefined && !groups)
       logger.warn(
-        { principal: principalText(principal), configKey: `security.issuers.${issuer.name}.groupsClaimName` },
+        { principal: principalText(principal), configKey },
         'The provider sent no groups for a console login',
       );
     return principal;
   } catch (error) {
-    throw new Error(`invalid ID token: ${reasonOf(error)}`);
+    return rejectAs('ID token', error);
   }
+}
+
+interface GroupSource {
+  readonly name: string;
+  readonly claims: object | undefined;
+  readonly verify?: () => Promise<unknown>;
+}
+
+/**
+ * Returns undefined if no source has the claim. An unusable source fails the login only if the earlier ones leave the
+ * groups open, because a provider may filter the groups of the ID token alone, or sign access tokens with other keys.
+ */
+async function groupsOfAll(
+  sources: readonly GroupSource[],
+  claimName: string,
+  ignore: (source: string, error: unknown) => void,
+): Promise<string[] | undefined> {
+  let groups: string[] | undefined;
+  for (const { name, claims, verify } of sources) {
+    if (!claims || !mentionsGroups(claims, claimName)) continue;
+    let isVerified = false;
+    try {
+      await verify?.();
+      isVerified = true;
+      groups = groupsIn(claims, claimName, groups);
+    } catch (error) {
+      if (!groups || (isVerified && groups.length === 0)) rejectAs(name, error);
+      ignore(name, error);
+    }
+  }
+  return groups;
+}
+
+/** A `KafkaError` means that the issuer's keys are unavailable, which is no fault of the token. */
+function rejectAs(source: string, error: unknown): never {
+  throw error instanceof KafkaError ? error : new Error(`invalid ${source}: ${reasonOf(error)}`);
 }
 
 /** Returns undefined for an opaque token. */
