@@ -70,3 +70,7 @@ function owns(image: MetadataImage, queue: string, name: string): boolean {
   const found = image.topicByName(name);
   return found !== undefined && queueOf(image, found) === queue;
 }
+
+/** True if a topic has the name of a queue that has only a status topic, as BullMQ creates it beside an existing topic. */
+export const awaitsAdoption = (image: MetadataImage, name: string): boolean =>
+  owns(image, name, name + STATUS_SUFFIX) && !isQueue(image, name);

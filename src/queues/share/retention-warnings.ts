@@ -39,6 +39,7 @@ export class RetentionWarnings {
   /** The result of the last complete assessment, by topic id and group. */
   #risks = new Map<string, Risk>();
   readonly #unadopted = new WeakSet<PartitionLog>();
+  readonly #unread = new WeakSet<PartitionLog>();
   #isStopped = false;
   #isAssessing = false;
 
@@ -70,6 +71,17 @@ export class RetentionWarnings {
         logStartOffset: log.logStartOffset,
       },
       'The topic of a queue was not created as one, so its retention deletes unfinished jobs; if it holds only jobs, run "odradek queues adopt"',
+    );
+  }
+
+  /** Warns once per log that retention keeps records as jobs, although the workers of their queue do not read them. */
+  warnUnread(log: PartitionLog, { name }: TopicImage): void {
+    if (this.#unread.has(log) || log.logStartOffset === log.logEndOffset) return;
+    if (log.retention.neededOffset === undefined) return;
+    this.#unread.add(log);
+    this.#options.logger.warn(
+      { topic: name, partition: log.partition },
+      'A topic has the name of a queue, so its records do not expire, but BullMQ workers do not run them; run "odradek queues adopt" if they are jobs, or else set retention.ms on the topic',
     );
   }
 

@@ -5,7 +5,7 @@
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { inStableOrder } from '../../cluster/metadata/in-order.ts';
-import { isQueue } from '../../cluster/metadata/queue-topics.ts';
+import { awaitsAdoption, isQueue } from '../../cluster/metadata/queue-topics.ts';
 import {
   BACKUP_MARGIN_MS,
   isHeldForBackup,
@@ -104,7 +104,7 @@ export class ShareRetention {
       else if (isQueue(image, topic.name)) {
         groups.add(topic.name);
         this.#warnings.warnUnadopted(log, topic);
-      }
+      } else if (awaitsAdoption(image, topic.name)) this.#warnings.warnUnread(log, topic);
       return groups.size === 0 && !topic.config.holdsDeadLetters ? [] : [{ log, topic, groups: [...groups] }];
     });
   }

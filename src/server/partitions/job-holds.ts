@@ -6,7 +6,7 @@
 
 import { limitsRetention, type TopicPolicy } from '../../cluster/controller/topics/topic-policy.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { isQueue, queueOf } from '../../cluster/metadata/queue-topics.ts';
+import { awaitsAdoption, isQueue, queueOf } from '../../cluster/metadata/queue-topics.ts';
 import { topicConfigOf } from '../../cluster/metadata/topic-config.ts';
 import { finishedOffset } from '../../queues/share/retention.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
@@ -21,7 +21,10 @@ export function unfinishedJobsOffset(
   if (!topic || topic.config.queueGroup !== undefined) return undefined;
   const { name } = topic;
   const owner = /\.(high|low)$/.test(name) ? queueOf(image, topic) : undefined;
-  const queue = isQueue(image, name) ? name : owner;
+  // BullMQ's workers run such records only after an adoption. A topic that others read is probably unrelated, and
+  // nothing would ever end its hold.
+  const isMain = isQueue(image, name) || (awaitsAdoption(image, name) && !hasOtherReaders(image, topic));
+  const queue = isMain ? name : owner;
   if (queue === undefined || hasChosenLimit(image, topic) || limitsRetention(policy, name)) return undefined;
   return Math.max(0, finishedOffset(image, log, [queue]));
 }
@@ -38,3 +41,10 @@ function hasChosenLimit(image: MetadataImage, { id, configs }: TopicImage): bool
     isChosen('retention.ms', defaults?.retentionMs) || isChosen('retention.bytes', defaults?.retentionBytes)
   );
 }
+
+const hasOtherReaders = (
+  { groupIdsByTopic, shareStates }: MetadataImage,
+  { id, name }: TopicImage,
+): boolean =>
+  Boolean(groupIdsByTopic.get(id)?.size) ||
+  [...shareStates].some(([groupId, topics]) => groupId !== name && topics.has(id));

@@ -1,5 +1,6 @@
 import '../../../src/client/queue/engine.ts';
 import { expect, test, vi } from 'vitest';
+import { QueueContext } from '../../../src/client/queue/context.ts';
 import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { never, range } from '../../client/queue/simulated-queue.ts';
 import { simulated } from '../../client/support/simulated.ts';
@@ -155,7 +156,7 @@ test('a share consumer that reads an ordinary topic is warned of its retention t
 });
 
 /** Writes 20 jobs to a topic with the default retention of one minute, and only then configures the queue. */
-async function withAutoCreatedTopic(config: Partial<NodeConfigInput> = {}) {
+async function withAutoCreatedTopic(config: Partial<NodeConfigInput> = {}, isOnlyBullMq = false) {
   const sim = await simulated(1, 1, { limits: { retentionCheckMs: CHECK_MS }, ...config });
   const { client } = sim.program('app');
   const admin = client.admin();
@@ -166,13 +167,18 @@ async function withAutoCreatedTopic(config: Partial<NodeConfigInput> = {}) {
     await sim.wait(1_100);
   }
   const queue = client.queue<number>('jobs');
-  await sim.run(queue.configure());
+  // BullMQ creates only the status topic.
+  await sim.run(
+    isOnlyBullMq
+      ? new QueueContext(client.internalCluster(), 'jobs', {}).create('status')
+      : queue.configure(),
+  );
   const startOffsetAfter = async (ms: number) => {
     await sim.wait(ms);
     return [...(sim.cluster.member(1).node?.logs.all() ?? [])].find(({ logEndOffset }) => logEndOffset === 20)
       ?.logStartOffset;
   };
-  return { ...sim, queue, startOffsetAfter };
+  return { ...sim, client, queue, startOffsetAfter };
 }
 
 test('the default retention of an auto-created topic deletes only finished jobs', async () => {
@@ -183,6 +189,14 @@ test('the default retention of an auto-created topic deletes only finished jobs'
   expect(world.log.filter(({ level, message }) => level === 'warn' && /retention/i.test(message))).toEqual(
     [],
   );
+});
+
+test('an auto-created topic keeps its jobs for a BullMQ queue, unless another group reads it', async () => {
+  const { client, world, run, startOffsetAfter } = await withAutoCreatedTopic({}, true);
+  expect(await startOffsetAfter(90_000)).toBe(0);
+  expect(world.log.filter(({ message }) => message.includes('queues adopt'))).toHaveLength(1);
+  await run(client.admin().alterOffsets('readers', [{ topic: 'jobs', partition: 0, offset: 1 }]));
+  expect(await startOffsetAfter(10_000)).toBe(20);
 });
 
 test("an auto-created topic does not keep jobs beyond the topic policy's retention", async () => {
