@@ -29,7 +29,7 @@ export const DescribeJobs = api({
   response: struct({
     /** The number of jobs in each of `JOB_STATES`. */
     counts: array(int64()),
-    /** The number of waiting jobs that have no ticket, so that no partition counts them. */
+    /** The number of waiting jobs whose ticket is not issued or not written, so that no partition counts them. */
     held: int64(),
     /** The part of `counts` that is claimable jobs. `held` includes the waiting ones. */
     claimable: array(int64()).optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),

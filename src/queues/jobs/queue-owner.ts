@@ -42,6 +42,8 @@ const EXPIRED_MAX = 1_000;
 const SLICE_PAUSE_MS = 20;
 /** A request continues in a later turn after this long. Until V8 has optimized the code, 1,000 adds cost over 200 ms. */
 const TURN_MS = 50;
+/** The time for which a count waits for unsent tickets. A client gives up on the count after 2 s. */
+const COUNT_WAIT_MS = 500;
 
 export interface UpdatedJobs {
   readonly results: JobResult[];
@@ -185,6 +187,12 @@ export class QueueOwner {
     if (hasCascade) await this.#untilCascaded();
     await this.#untilRelayed(commands.slice(0, results.length));
     return updated;
+  }
+
+  /** Returns the number of waiting jobs whose tickets are still not in this queue's topics after a short wait. */
+  countUnsent(): Promise<number> {
+    const { queue } = this.#jobs;
+    return this.#relay.countUnsent([`${queue}.high`, queue, `${queue}.low`], COUNT_WAIT_MS);
   }
 
   /** Call it after each change of the metadata. */

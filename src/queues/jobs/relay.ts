@@ -162,6 +162,22 @@ export class Relay {
     );
   }
 
+  /**
+   * Waits for the tickets so far to reach these topics, and returns the number that have not after the timeout. Without
+   * the wait, a ticket in flight could be counted both here and in its partition.
+   */
+  async countUnsent(topics: readonly string[], timeoutMs: number): Promise<number> {
+    const order = this.#durableOrder;
+    const { unsent } = this.#source.store.indexes;
+    const countFor = (topic: string): number => {
+      const [first] = this.#ticketsFor(topic, order);
+      return first ? unsent.rank([topic, order, END]) - unsent.rank([topic, first.order]) : 0;
+    };
+    if (await this.#until(() => topics.every((topic) => countFor(topic) === 0), timeoutMs)) return 0;
+    if (this.#isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return topics.reduce((sum, topic) => sum + countFor(topic), 0);
+  }
+
   /** Resolves with true once the outcome of the writes in flight has been reported, or with false after the timeout. */
   untilReported(timeoutMs: number): Promise<boolean> | boolean {
     const turn = this.#turn;

@@ -145,6 +145,12 @@ export class JobTracker {
     return result;
   }
 
+  /** See `QueueOwner.countUnsent`. Call it after `read`. @throws KafkaError if this node does not lead the topic */
+  async countUnsent(topicId: string): Promise<number> {
+    const owner = await this.#ownerOf(topicId);
+    return await this.isolated(topicId, () => owner.countUnsent());
+  }
+
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */
   async claims(topicId: string, changedJobs = 0, isRenewal = false): Promise<ClaimService> {
     const { catchUp, claims, replica } = await this.#ownerOf(topicId, changedJobs);

@@ -85,3 +85,24 @@ test("a tracked job's own backoff counts as a failure, and a cancelled job as no
   await until(() => completed.length === 1);
   expect(await run(queue.describe())).toMatchObject({ completedPerMinute: 1, failedPerMinute: 2 });
 });
+
+test.each([1, 25, 3_000])('%i tracked jobs count as soon as they are added', async (count) => {
+  const { queue, add, run } = await simulatedQueue(3);
+  await add('plain');
+  await run(queue.addMany(range(count).map((value) => ({ value, jobId: `job-${value}` }))));
+  expect(await run(queue.describe())).toMatchObject({ waiting: count + 1, uncounted: [] });
+});
+
+test('tracked jobs count while their topic rejects writes', async () => {
+  const { client, queue, cluster, run, wait, leader } = await simulatedQueue(3);
+  await run(queue.add('first', { jobId: 'first' }));
+  await run(client.admin().alterConfigs({ topic: 'jobs' }, { 'min.insync.replicas': 3 }));
+  const leading = await leader();
+  cluster.kill(
+    cluster.nodes.find((node) => node !== leading && node !== cluster.controller) ?? leading,
+    'power',
+  );
+  await wait(40_000);
+  await run(queue.addMany(range(25).map((value) => ({ value, jobId: `job-${value}` }))));
+  expect(await run(queue.describe())).toMatchObject({ waiting: 26, uncounted: [] });
+});

@@ -107,6 +107,9 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
     }
   };
   const all = [...optional('high'), ...main, ...optional('low')];
+  const counting = countTracked(survey, name).catch(
+    noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed'),
+  );
   const [paused, group, delays, dead = 0, described, tracked] = await Promise.all([
     survey.isPaused(name, 'share.paused'),
     survey.groupOf(name).catch(noting('The workers', 'workers')),
@@ -114,8 +117,11 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
       ? describeDelays(survey, topics.delayed).catch(noting('The delayed jobs', 'delayed', 'schedules'))
       : undefined,
     isOwn('dead') ? survey.countDeadLetters(name).catch(noting('The dead letters', 'dead')) : 0,
-    Promise.allSettled(all.map((of) => describePartition(survey, name, of))),
-    countTracked(survey, name).catch(noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed')),
+    // Tracked jobs move from their owner to the partitions, so the other order would miss some.
+    survey
+      .afterOwners(counting)
+      .then(() => Promise.allSettled(all.map((of) => describePartition(survey, name, of)))),
+    counting,
   ]);
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');

@@ -59,7 +59,7 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         ', but counting jobs requires a permission without a key pattern',
       ),
     );
-  return await readJobs(context, topic, (table, claims) => {
+  const counted = await readJobs(context, topic, (table, claims) => {
     const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
     return {
       counts: JOB_STATES.map((state, at) => table.store.indexes[state].size + (claimable[at] ?? 0)),
@@ -79,6 +79,8 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         context.image().featureLevel >= FEATURE_LEVEL.committedJobs ? addedBytesMax(claims.table.store) : 0,
     };
   });
+  const unsent = await context.jobs.countUnsent(statusTopicOf(context.image(), topic).id);
+  return { ...counted, held: counted.held + unsent };
 });
 
 export const listJobs = serves(
