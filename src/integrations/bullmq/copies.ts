@@ -8,10 +8,11 @@ import { isSupportedPeer, PEER_RANGES, warnProcess } from '../../platform/proces
 export type Copy = PackageCopy<Partial<typeof BullMq>>;
 
 const ENTRIES = /[\\/]dist[\\/]cjs[\\/](classes[\\/])?(index|queue|queue-events|worker|flow-producer)\.js$/;
-const PRELOAD = 'start Node.js with --import odradek/bullmq/register';
+const PRELOAD = 'start Node.js with --import odradek/bullmq/register, or Bun with --preload and that module';
 const WARNINGS_MAX = 100;
 /** The methods of BullMQ's Redis backend by which jobs enter and leave a queue. */
 const REDIS_USES = ['addJob', 'addJobs', 'addFlow', 'addJobScheduler', 'moveToActive', 'readEvents'];
+const ADDING_SCRIPTS = /^add\w*Job/;
 
 interface Switch {
   readonly factories: WeakSet<object>;
@@ -63,13 +64,27 @@ export function warnOfRedis(factory: object): void {
         : `the copy of BullMQ in ${copy.directory} is not switched. To switch every copy, ${PRELOAD}`;
     copies.push(copy);
     checkVersion(copy);
+    const warnOfUse = ({ qualifiedName }: BullMq.IQueueBackend) => {
+      // The backend of a FlowProducer has a prefix, but no queue.
+      const subject = qualifiedName.endsWith(':')
+        ? 'a FlowProducer'
+        : `an object of the queue ${qualifiedName}`;
+      warn('ODRADEK_BULLMQ_REDIS', subject, () => `still uses Redis, because ${remedy()}`);
+    };
     for (const method of REDIS_USES)
       wrapMethod<BullMq.IQueueBackend>(RedisQueueBackend?.prototype, method, (backend, proceed) => {
-        const subject =
-          method === 'addFlow' ? 'a FlowProducer' : `an object of the queue ${backend.qualifiedName}`;
-        warn('ODRADEK_BULLMQ_REDIS', subject, () => `still uses Redis, because ${remedy()}`);
+        warnOfUse(backend);
         return proceed();
       });
+    // An add that began before this module ran is past those methods, but still waits for its connection.
+    wrapMethod<BullMq.IQueueBackend>(
+      RedisQueueBackend?.prototype,
+      'execCommand',
+      (backend, proceed, [, script]) => {
+        if (ADDING_SCRIPTS.test(`${script}`)) warnOfUse(backend);
+        return proceed();
+      },
+    );
     // Nothing of Odradek runs in such a sandbox, so only its parent can warn.
     wrapMethod(ChildPool?.prototype, 'retain', (_pool, proceed, [file]) => {
       if (!processSwitch.isRegistered)

@@ -62,6 +62,11 @@ const filesFor = (port: number) => ({
       return isSupplied ? { ...loaded, source: readFileSync(new URL(url)) } : loaded;
     }`,
   'loader.mjs': `import { register } from 'node:module'; register('./source-hook.mjs', import.meta.url);`,
+  'early.cjs': `const queue = new (require('bullmq').Queue)('early', require('./options.cjs'));
+    queue.add('early', {}).then(() => queue.close());`,
+  'late.cjs': `require('./early.cjs'); require('${REGISTER}');`,
+  'late.mjs': `import './early.cjs'; import '${REGISTER}';`,
+  'mixed.mjs': `import '${REGISTER}'; import './early.cjs';`,
   'old.mjs': `import 'earlier';`,
 });
 
@@ -123,6 +128,20 @@ describe.skipIf(!current || !earlier || !hasValkey || !hasBun)('a program', { ti
       ]);
     },
   );
+
+  test.for([
+    [NODE, 'late.cjs'],
+    [NODE, 'late.mjs'],
+    ['bun', 'late.mjs'],
+    ['bun', 'mixed.mjs'],
+  ])('is warned of a job that it began to add before the switch: %s %s', async (command) => {
+    const { stderr } = await run('late', ...command);
+    expect(stderr.match(/odradek\/bullmq: .*/g)).toEqual([
+      expect.stringMatching(
+        /late:early still uses Redis, because it was created before the switch.*--preload/,
+      ),
+    ]);
+  });
 
   test('is warned of BullMQ 5', async () => {
     const { stderr } = await run('old', NODE, '--import', REGISTER, 'old.mjs');
