@@ -280,6 +280,11 @@ test.each([
   [{ ...minimal, limits: 5 }, /limits must be a map/],
   [{ ...minimal, rack: 1 }, /rack must be a string, not 1; write "1"/],
   [{ ...minimal, host: '0.0.0.0' }, /advertisedHost: 0\.0\.0\.0 cannot be advertised/],
+  ...[['hd'], [{ hd: 'x' }], [5], ['a=b', '']].map((requiredClaims): [object, RegExp] => [
+    { ...minimal, security: { issuers: { staff: { requiredClaims } } } },
+    /^\S+requiredClaims has the invalid entry \S+ \(must be CLAIM=VALUE, such as hd=example.com\)$/m,
+  ]),
+  [{ ...minimal, voters: [1] }, /voters has the invalid entry 1 \(.*expected string/],
   [7, /a config must be a map/],
 ])('an invalid config is rejected with the name of the key: %j', (input, message) => {
   expect(() => nodeConfig(input)).toThrow(ConfigError);

@@ -75,6 +75,15 @@ function problems(issue: z.core.$ZodIssue, input: unknown): ConfigProblem[] {
       : issue.message;
     return [{ name, message: `${name}: ${message}` }];
   }
+  if (Array.isArray(value) && typeof issue.path.at(-1) === 'number') {
+    const entry = shownValue(key, valueAt(input, path.join('.')));
+    return [
+      {
+        name,
+        message: `${name} has ${entry ? `the invalid entry ${entry}` : 'an invalid entry'} (${issue.message})`,
+      },
+    ];
+  }
   return [{ name, message: value === undefined ? missing(key) : wrongValue(key, value, issue) }];
 }
 
@@ -99,10 +108,17 @@ function missing({ name, env, description }: ConfigKey): string {
   return `${name} is missing; set it in the file, with ${env} or with --set ${name}=... (${description})`;
 }
 
+/** Returns undefined for a value that may be a secret. */
+function shownValue({ isSecret }: ConfigKey, value: unknown): string | undefined {
+  const text = `${JSON.stringify(value)}`;
+  return isSecret || mayHoldPassword(text) ? undefined : text;
+}
+
 function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): string {
   const { name, type, expects } = key;
-  const isHidden = key.isSecret || mayHoldPassword(`${JSON.stringify(value)}`);
-  const shown = isHidden ? 'the given value' : JSON.stringify(value);
+  const text = shownValue(key, value);
+  const isHidden = text === undefined;
+  const shown = text ?? 'the given value';
   const nearby = nearestValue(key, value);
   const rest = nearby === undefined ? '' : `; did you mean ${nearby}?`;
   if (type === 'text' || type === 'list') {

@@ -63,6 +63,8 @@ export const oauthBearer = z.strictObject({
     ),
 });
 
+const CLAIM_FORM = 'must be CLAIM=VALUE, such as hd=example.com';
+
 const issuer = oauthBearer.extend({
   groupsClaimName: text
     .optional()
@@ -70,7 +72,13 @@ const issuer = oauthBearer.extend({
       'The claim that lists the groups of a user, such as `groups` or `realm_access.roles`. ACLs name them as `Group@NAME:support`.',
     ),
   requiredClaims: z
-    .array(text.regex(/^[^=\s]+=.+$/, 'must be CLAIM=VALUE, such as hd=example.com'))
+    .array(
+      z
+        .string(CLAIM_FORM)
+        .min(1, { error: CLAIM_FORM, abort: true })
+        .max(1000, 'must have at most 1,000 characters')
+        .regex(/^[^=\s]+=.+$/, CLAIM_FORM),
+    )
     .max(100)
     .optional()
     .describe(
