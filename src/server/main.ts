@@ -15,7 +15,7 @@ import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
 import { setCodecLoader } from '../protocol/codecs/compression.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { auditModeOf, type NodeConfig } from './config/config.ts';
-import { memoryBudget } from './config/memory-budget.ts';
+import { memoryBudget, warnOfLowMemory } from './config/memory-budget.ts';
 import { openTieredStore } from './config/tiered-storage-config.ts';
 import { consoleRoutes } from './listeners/console.ts';
 import { createNetworks } from './listeners/networks.ts';
@@ -56,6 +56,7 @@ export async function createNode(
   const networks = createNetworks(config, { logger: logLevels.logger('network'), meter });
   const platform = nodePlatform({ logger, ...networks });
   logger.info({ ...memory, lowered, shareBytes }, 'Derived the memory budget');
+  warnOfLowMemory(memory, logger);
   meter.onScrape((sample) => {
     sample(SERVER_METRICS.memoryBudget, memory.memoryBytes, 'total');
     sample(SERVER_METRICS.memoryBudget, memory.heapBytes, 'heap');

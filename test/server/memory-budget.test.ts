@@ -1,7 +1,8 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { nodeMemory } from '../../src/platform/process/memory.ts';
 import { resolveConfig } from '../../src/server/config/config-sources.ts';
-import { memoryBudget } from '../../src/server/config/memory-budget.ts';
+import { memoryBudget, warnOfLowMemory } from '../../src/server/config/memory-budget.ts';
+import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const MIB = 2 ** 20;
 const resolve = (set: string[] = []) =>
@@ -24,11 +25,13 @@ test.each([8192, 65_536])('a node with %i MiB keeps the defaults', (size) => {
   expect(budget(size).config).toEqual(DEFAULTS);
 });
 
-test.each([512, 1024, 2048, 3072, 4095, 4096, 5120, 6144, 7168, 8192])(
+test.each([512, 600, 700, 768, 1024, 2048, 3072, 4095, 4096, 5120, 6144, 7168, 8192])(
   'the shares of a node with %i MiB fit, even after a failover',
   (size) => {
     const { config, shareBytes } = budget(size);
-    expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThan((size - 96) * MIB);
+    expect(Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(
+      (size - 128) * MIB,
+    );
     expect(config.limits.delayedRecordsMax * 120 * 2).toBe(shareBytes['limits.delayedRecordsMax']);
   },
 );
@@ -57,6 +60,20 @@ test.each([
   const steps = totals.slice(1).map((total, at) => total - Number(totals[at]));
   expect(Math.min(...steps)).toBeGreaterThanOrEqual(0);
   expect(Math.max(...steps)).toBeLessThan(2 * 64 * MIB);
+});
+
+test('only caches make room for the minimums of a small node', () => {
+  expect(budget(512).config.limits).toMatchObject({ trackedJobsBytesMax: 48 * MIB, connectionsMax: 2147 });
+});
+
+test.each([
+  [64, 1],
+  [511, 1],
+  [512, 0],
+])('a node with %i MiB logs %i warnings', (size, count) => {
+  const { logger, lines } = recordingLogger();
+  warnOfLowMemory({ memoryBytes: size * MIB, heapBytes: size * MIB }, logger);
+  expect(lines).toHaveLength(count);
 });
 
 test('a node with 4 GiB has the share sessions for a queue per tenant', () => {

@@ -1,11 +1,14 @@
 /** Divides a node's memory into shares, and lowers the limits that the user has not set to their share. */
 
+import type { Logger } from '../../platform/ports.ts';
 import type { NodeMemory } from '../../platform/process/memory.ts';
 import type { NodeConfig } from './config.ts';
 
 const MIB = 2 ** 20;
 /** All defaults together fit into this much memory, if half of it may be heap. */
 const AMPLE_BYTES = 8192 * MIB;
+/** The minimums of the limits fit into this much memory. */
+const SUPPORTED_BYTES_MIN = 512 * MIB;
 /** What the runtime, the code and an idle node need. */
 const RESERVED: NodeMemory = { memoryBytes: 128 * MIB, heapBytes: 32 * MIB };
 
@@ -30,6 +33,8 @@ interface Share {
   readonly contains?: Partial<Record<LimitName, number>>;
   /** True if the memory is part of another share. */
   readonly isNested?: boolean;
+  /** True if a lower limit rejects nothing, so that the share can make room for the minimums of others. */
+  readonly isCache?: boolean;
 }
 
 /** The heap is half of the budget. These percentages leave a fifth of it for metadata, requests and garbage. */
@@ -110,12 +115,12 @@ const OFF_HEAP_SHARES: readonly Share[] = [
   },
   { key: 'limits.httpInFlightBytesMax', percent: 2, min: 8 * MIB, contains: { httpBodyBytesMax: 2 } },
   { key: 'limits.unwrittenBytesMax', percent: 4, min: 16 * MIB },
-  { key: 'limits.journalBytesMax', percent: 4, unitBytes: 2, min: 4 * MIB },
-  { key: 'limits.tailCacheBytesMax', percent: 1, min: 2 * MIB },
-  { key: 'limits.keyIndexMemoryBytesMax', percent: 2, min: 4 * MIB },
-  { key: 'limits.readCacheBytesMax', percent: 2, min: 4 * MIB },
-  { key: 'limits.shareCacheBytesMax', percent: 3, min: 8 * MIB },
-  { key: REMOTE_CACHE, percent: 5, min: 8 * MIB },
+  { key: 'limits.journalBytesMax', percent: 4, unitBytes: 2, min: 4 * MIB, isCache: true },
+  { key: 'limits.tailCacheBytesMax', percent: 1, min: 2 * MIB, isCache: true },
+  { key: 'limits.keyIndexMemoryBytesMax', percent: 2, min: 4 * MIB, isCache: true },
+  { key: 'limits.readCacheBytesMax', percent: 2, min: 4 * MIB, isCache: true },
+  { key: 'limits.shareCacheBytesMax', percent: 3, min: 8 * MIB, isCache: true },
+  { key: REMOTE_CACHE, percent: 5, min: 8 * MIB, isCache: true },
 ];
 
 /** Lowering these rejects what a small node has accepted so far, so it requires the edition. */
@@ -148,6 +153,25 @@ export interface MemoryBudget {
 const shortfall = (bytes: number, ampleBytes: number): number =>
   Math.min(1, Math.max(0, 2 - (2 * bytes) / ampleBytes));
 
+/** Returns the fraction of what caches have above their minimums that other shares need to reach theirs. */
+function cacheReduction(budgetBytes: number): number {
+  let [missingBytes, freeBytes] = [0, 0];
+  for (const { percent, min, unitBytes = 1, isNested, isCache } of [...HEAP_SHARES, ...OFF_HEAP_SHARES]) {
+    const surplusBytes = (budgetBytes * percent) / 100 - min * unitBytes;
+    if (surplusBytes < 0 && !isNested) missingBytes -= surplusBytes;
+    else if (isCache) freeBytes += surplusBytes;
+  }
+  return missingBytes < freeBytes ? missingBytes / freeBytes : 1;
+}
+
+export function warnOfLowMemory({ memoryBytes }: NodeMemory, logger: Logger): void {
+  if (memoryBytes < SUPPORTED_BYTES_MIN)
+    logger.warn(
+      { memoryBytes },
+      'This node has less than the supported 512 MiB of memory, so it can run out of memory before it reaches its limits',
+    );
+}
+
 /** Never exceeds the defaults of the edition. `explicitKeys` are the config keys that the user has set, which keep their values. */
 export function memoryBudget(
   written: NodeConfig,
@@ -159,6 +183,8 @@ export function memoryBudget(
   const tieredStorage = { ...written.tieredStorage };
   const lowered: Record<string, number> = {};
   const shareBytes: Record<string, number> = {};
+  // Without the edition, the limits that reject requests keep their defaults, so no reduction makes the shares fit.
+  const reduction = written.edition === undefined ? 0 : cacheReduction(spare('memoryBytes'));
 
   const assign = (
     {
@@ -169,6 +195,7 @@ export function memoryBudget(
       min,
       contains = {},
       isNested,
+      isCache,
       ampleBytes = AMPLE_BYTES,
       editionDefault,
     }: Share,
@@ -183,7 +210,8 @@ export function memoryBudget(
     const given = key === REMOTE_CACHE ? tieredStorage.cacheBytesMax : limits[name];
     const isFixed = explicitKeys.has(key) || (written.edition === undefined && REJECTING.includes(key));
     const wanted = (written.edition && editionDefault) ?? given;
-    const share = (budgetBytes * percent) / 100 / unitBytes;
+    const fullShare = (budgetBytes * percent) / 100 / unitBytes;
+    const share = fullShare - (isCache ? reduction * (fullShare - min) : 0);
     const grown = wanted - (wanted - share) * shortfall(budgetBytes + RESERVED.memoryBytes, ampleBytes);
     const allowed = Math.floor(Math.max(share, grown, min, ...needs));
     const value = isFixed ? given : Math.min(wanted, allowed);
