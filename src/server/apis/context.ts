@@ -69,7 +69,10 @@ export interface BrokerContext {
   readonly compressor: BatchCompressor;
   readonly shares: ShareService;
   readonly deadLetters: DeadLetterIndexes;
-  readonly jobs: Pick<JobTracker, 'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'isolated'>;
+  readonly jobs: Pick<
+    JobTracker,
+    'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'countUnsent' | 'isolated'
+  >;
   readonly flows: {
     /** Whether a job for a queue that its caller may not write is rejected, or only reported to the bounded `logger`. */
     readonly isStrict: boolean;
