@@ -1,5 +1,6 @@
+import { readInt32 } from '../../src/protocol/bytes/bytes.ts';
 import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
@@ -33,15 +34,13 @@ export class Acknowledgements implements Invariant {
     const produce = replicas.produce.bind(replicas);
     replicas.produce = (topicId, partition, records, acks, ...rest) => {
       const produced = produce(topicId, partition, records, acks, ...rest);
-      if (acks !== ACKS_ALL) return produced;
+      const [batch] = records;
+      if (acks !== ACKS_ALL || !batch || batch.length < RECORD_BATCH_HEADER_BYTES) return produced;
+      // The request's memory is released with its response.
+      const offsets = readInt32(batch, FIELD.lastOffsetDelta) + 1;
       void Promise.resolve(produced).then(({ errorCode, baseOffset }) => {
-        const [batch] = records;
-        if (errorCode !== ERROR_CODE.NONE || batch === undefined) return;
-        fresh.push({
-          topicId,
-          partition,
-          endOffset: baseOffset + readBatchHeader(batch).lastOffsetDelta + 1,
-        });
+        if (errorCode === ERROR_CODE.NONE)
+          fresh.push({ topicId, partition, endOffset: baseOffset + offsets });
       });
       return produced;
     };

@@ -1,3 +1,5 @@
+import type { Slabs } from '../../src/platform/slabs.ts';
+
 /** A callback scheduled at a virtual time. */
 export interface SimEvent {
   readonly id: number;
@@ -18,6 +20,8 @@ export interface Incarnation {
   readonly node: Machine;
   readonly number: number;
   alive: boolean;
+  /** The pool of a node's process, which poisons each message after its release. */
+  slabs?: Slabs;
 }
 
 /** The view of a node that the timeline and the network use. */

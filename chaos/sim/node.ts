@@ -143,6 +143,7 @@ export class SimNode implements Machine {
     const schedule = (delayMs: number, label: string, fn: () => void): Timer => ({
       timer: owner.alive ? timeline.schedule(delayMs, label, fn, owner) : undefined,
     });
+    owner.slabs ??= new Slabs({ poisonsReleased: true });
     const time: Pick<Platform, 'clock' | 'timers'> = {
       clock: {
         wallMs: () => this.wallMs(),
@@ -165,7 +166,7 @@ export class SimNode implements Machine {
       random: { float: () => random.float(), bytes: (length) => random.bytes(length) },
       network: this.#network.portFor(owner, { ...time, logger }),
       disk: this.disk.portFor(owner),
-      slabs: new Slabs({ poisonsReleased: true }),
+      slabs: owner.slabs,
       logger,
       crash: (error) => {
         if (owner.alive) {

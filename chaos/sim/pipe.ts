@@ -1,4 +1,5 @@
 import type { CloseReason, Connection } from '../../src/platform/ports.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
 import type { Machine } from './event.ts';
 import type { Firewall } from './firewall.ts';
 import type { LinkConditions, Links } from './links.ts';
@@ -261,6 +262,7 @@ export class SimPipe {
       this.#abort(end, { code: 'protocol', message: `message of ${bytes.length} bytes is too large` });
       return;
     }
+    if (bytes.length > RECORD_BATCH_HEADER_BYTES) end.side?.owner.slabs?.lendToMessage(bytes);
     end.handlers?.onMessage(this.#split(bytes));
   }
 

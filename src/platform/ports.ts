@@ -155,9 +155,10 @@ export interface Connection {
   readonly bufferedBytes: number;
   /**
    * Queues a message, or drops it if the connection is closed. The parts are not copied and must not be
-   * modified. `onSent` signals that they can be reused, but is not guaranteed to be called.
+   * modified. `onSent` signals that they can be reused, but is not guaranteed to be called. `isForNode` is a hint
+   * that the caller of an accepted connection is another node.
    */
-  send(parts: readonly Uint8Array[], onSent?: () => void): void;
+  send(parts: readonly Uint8Array[], onSent?: () => void, isForNode?: boolean): void;
   /** Like `send`, but cheaper for a message with many recipients. Messages of both methods stay in order. */
   sendShared?(message: SharedMessage): void;
   /** Pauses or resumes message delivery. Pausing applies TCP backpressure to the sender. */
@@ -536,7 +537,7 @@ export interface Platform {
    * if two processes can never share a data directory.
    */
   readonly lockDirectory?: (path: string) => Promise<unknown>;
-  /** The buffer pool for records read from disk for fetch responses. By default each node has its own. */
+  /** The buffer pool for records. The networks must use the same one. By default each node has its own. */
   readonly slabs?: Slabs;
   readonly logger: Logger;
   /** The metrics recorder. If omitted, no metrics are recorded. */

@@ -1,15 +1,17 @@
 /**
- * A pool of reusable buffers (slabs) for disk reads and writes. V8 starts a full garbage collection for every
- * 64 MB of accumulated buffers, and a broker that serves old records allocates too few other objects for
- * minor collections to free them first.
+ * A pool of reusable buffers (slabs) for record bytes, from the socket that receives them to the disk and the readers.
+ * V8 starts a full garbage collection for every 64 MB of accumulated buffers, and a broker allocates too few other
+ * objects for minor collections to free them first.
  *
- * A slab belongs to one response or write, unless it is shared, and is released once the kernel has copied the data. An unreleased
- * slab is garbage-collected normally, so error paths need not release it.
+ * A slab has one owner, such as a response or a write, unless it is shared. Then its last holder returns it. A slab that
+ * someone does not release is garbage-collected normally, so error paths and rare readers need not release it.
  */
 
 /** The maximum total size of idle buffers in the pool, enough for several consumers that catch up at once. */
 const FREE_BYTES_MAX = 16 * 2 ** 20;
 const FREE_SLABS_MAX = 64;
+/** The number of slab sizes from one power of two to the next. The tail cache counts the unused part of a slab too. */
+const SIZES_PER_DOUBLING = 4;
 const POISON_BYTE = 0xdb;
 
 interface SlabOptions {
@@ -18,18 +20,21 @@ interface SlabOptions {
   readonly allocate?: (bytes: number) => ArrayBuffer;
 }
 
+interface Loan {
+  /** The number of holders of a shared slab, or 0 if the slab has one owner. */
+  holders: number;
+  /** True while the handler of the slab's network message is one of the holders. */
+  isMessage: boolean;
+}
+
 export class Slabs {
   readonly #allocate: (bytes: number) => ArrayBuffer;
   readonly #poisonsReleased: boolean;
-  readonly #lent = new WeakSet<ArrayBufferLike>();
-  /**
-   * Free slabs, with power-of-two sizes. They are reused in LIFO order, since the latest may still be in the
-   * CPU cache.
-   */
-  readonly #free: ArrayBufferLike[] = [];
-  /** The number of holders of each shared slab, and the views through which they hold it. */
-  readonly #holderCounts = new WeakMap<ArrayBufferLike, number>();
+  readonly #loans = new WeakMap<ArrayBufferLike, Loan>();
+  /** The views through which shared slabs are held. */
   readonly #holders = new WeakSet<Uint8Array>();
+  /** Free slabs are reused in LIFO order, since the latest may still be in the CPU cache. */
+  readonly #free: ArrayBufferLike[] = [];
   #freeBytes = 0;
 
   constructor({ poisonsReleased = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
@@ -39,11 +44,27 @@ export class Slabs {
 
   /** Returns an uninitialized buffer of the given size. */
   acquire(bytes: number): Uint8Array {
-    const slabBytes = 2 ** Math.ceil(Math.log2(Math.max(bytes, 1)));
-    const slab = this.#take(this.#free.findLastIndex(({ byteLength }) => byteLength === slabBytes));
-    const lent = slab ?? this.#allocate(slabBytes);
-    this.#lent.add(lent);
-    return new Uint8Array(lent, 0, bytes);
+    const fits = ({ byteLength }: ArrayBufferLike): boolean => byteLength >= bytes && byteLength < 2 * bytes;
+    const slab = this.#take(this.#free.findLastIndex(fits)) ?? this.#allocate(slabBytesFor(bytes));
+    this.#loans.set(slab, { holders: 0, isMessage: false });
+    return new Uint8Array(slab, 0, bytes);
+  }
+
+  /**
+   * Declares that a buffer is a network message, and that nothing else uses it. The handler of the message holds it
+   * until `releaseMessage`.
+   */
+  lendToMessage(message: Uint8Array): Uint8Array {
+    this.#loans.set(message.buffer, { holders: 1, isMessage: true });
+    return message;
+  }
+
+  /** Ends the handler's use of the message of which `part` is a view. Call it once per message at most, or in one go. */
+  releaseMessage({ buffer }: Uint8Array): void {
+    const loan = this.#loans.get(buffer);
+    if (!loan?.isMessage) return;
+    loan.isMessage = false;
+    if (--loan.holders === 0) this.#return(buffer);
   }
 
   /**
@@ -51,26 +72,37 @@ export class Slabs {
    * and every returned view have been released. Releasing any other view, or one of these twice, does nothing.
    */
   share(held: Uint8Array, part = held): Uint8Array {
+    const loan = this.#loans.get(held.buffer);
+    if (loan?.holders === 0) {
+      loan.holders = 1;
+      this.#holders.add(held);
+    }
+    return this.hold(part) ?? part;
+  }
+
+  /** If `part` lies in a shared slab, adds a holder, and returns the view that it must release. */
+  hold(part: Uint8Array): Uint8Array | undefined {
+    const loan = this.#loans.get(part.buffer);
+    if (!loan?.holders) return undefined;
     const view = part.subarray();
-    this.#holders.add(held).add(view);
-    this.#holderCounts.set(held.buffer, (this.#holderCounts.get(held.buffer) ?? 1) + 1);
+    loan.holders++;
+    this.#holders.add(view);
     return view;
   }
 
   /** Releases the slab that backs the given view, if any. The caller may use no view of that slab afterwards. */
   release(view: Uint8Array): void {
     const { buffer } = view;
-    const holders = this.#holderCounts.get(buffer);
-    if (holders !== undefined) {
-      if (!this.#holders.delete(view)) return;
-      this.#holderCounts.set(buffer, holders - 1);
-      if (holders > 1) return;
-      this.#holderCounts.delete(buffer);
-    }
-    if (!this.#lent.delete(buffer)) return;
-    if (this.#poisonsReleased) new Uint8Array(buffer).fill(POISON_BYTE);
-    this.#free.push(buffer);
-    this.#freeBytes += buffer.byteLength;
+    const loan = this.#loans.get(buffer);
+    if (!loan) return;
+    if (loan.holders === 0 || (this.#holders.delete(view) && --loan.holders === 0)) this.#return(buffer);
+  }
+
+  #return(slab: ArrayBufferLike): void {
+    this.#loans.delete(slab);
+    if (this.#poisonsReleased) new Uint8Array(slab).fill(POISON_BYTE);
+    this.#free.push(slab);
+    this.#freeBytes += slab.byteLength;
     while (this.#freeBytes > FREE_BYTES_MAX || this.#free.length > FREE_SLABS_MAX) this.#take(0);
   }
 
@@ -79,4 +111,9 @@ export class Slabs {
     this.#freeBytes -= slab?.byteLength ?? 0;
     return slab;
   }
+}
+
+function slabBytesFor(bytes: number): number {
+  const step = Math.ceil(2 ** Math.floor(Math.log2(Math.max(bytes, 1))) / SIZES_PER_DOUBLING);
+  return step * Math.ceil(bytes / step);
 }

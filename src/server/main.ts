@@ -10,6 +10,7 @@ import { startBackgroundThread } from '../platform/process/background-thread.ts'
 import { nodeMemory } from '../platform/process/memory.ts';
 import { packageRoot } from '../platform/process/package.ts';
 import { limitHeapGrowth } from '../platform/process/v8-flags.ts';
+import { Slabs } from '../platform/slabs.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
 import { setCodecLoader } from '../protocol/codecs/compression.ts';
@@ -53,7 +54,8 @@ export async function createNode(
   await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
   setCodecLoader(nodeCodecs(logger));
   const meter = new PrometheusMeter(nodeClock);
-  const networks = createNetworks(config, { logger: logLevels.logger('network'), meter });
+  const slabs = new Slabs();
+  const networks = createNetworks(config, { logger: logLevels.logger('network'), meter, slabs });
   const platform = nodePlatform({ logger, ...networks });
   logger.info({ ...memory, lowered, shareBytes }, 'Derived the memory budget');
   warnOfLowMemory(memory, logger);
@@ -68,6 +70,7 @@ export async function createNode(
     ...platform,
     logLevels,
     meter,
+    slabs,
     lockDirectory,
     limitHeapGrowth,
     startCompressionThread: () => startBackgroundThread(`${packageRoot}/dist/compression/thread.js`),

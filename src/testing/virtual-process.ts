@@ -16,6 +16,7 @@ import type {
   TimeAdvance,
 } from '../platform/ports.ts';
 import { threadLoadMeter } from '../platform/process/thread-load.ts';
+import { Slabs } from '../platform/slabs.ts';
 import type { NodeConfig } from '../server/config/config.ts';
 import { createNetworks } from '../server/listeners/networks.ts';
 import type { ObjectStore } from '../storage/object-store/object-store.ts';
@@ -137,7 +138,10 @@ export class VirtualProcess {
 
   #createPlatform(config: NodeConfig, meter: Meter, advance: TimeAdvance): Platform {
     const timers = this.#timers;
+    // Poisoning makes every test with such a cluster detect memory that is used after its release.
+    const slabs = new Slabs({ poisonsReleased: true });
     const { network, kafkaNetwork } = createNetworks(config, {
+      slabs,
       logger: this.#logger,
       meter,
       sockets: this.#sockets,
@@ -150,6 +154,7 @@ export class VirtualProcess {
       pbkdf2: backgroundPbkdf2,
       timers,
       disk: this.#disk,
+      slabs,
       logger: this.#logger,
       meter,
       network: {

@@ -62,3 +62,16 @@ test('a shared slab is reused only after each holder has released its own view',
   slabs.release(again.subarray(1));
   expect(slabs.acquire(64).buffer).toBe(first.buffer);
 });
+
+test('a message is reused only after its handler and every holder of a part have released it', () => {
+  const slabs = new Slabs({ poisonsReleased: true });
+  const message = slabs.lendToMessage(slabs.acquire(64).fill(1));
+  const part = message.subarray(8, 16);
+  const held = slabs.hold(part) as Uint8Array;
+  for (const view of [part, message]) slabs.release(view);
+  for (const view of [part, part]) slabs.releaseMessage(view);
+  expect([...held]).toEqual(Array(8).fill(1));
+  slabs.release(held);
+  expect(message).not.toContain(1);
+  expect(slabs.hold(part)).toBeUndefined();
+});

@@ -2,6 +2,7 @@ import type { Writable } from 'node:stream';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as ws from 'ws';
+import { Slabs } from '../../src/platform/slabs.ts';
 import { interceptPlainFrames, type Receiver, wholeFrame } from '../../src/transport/websocket/ws-frames.ts';
 
 const internals = ws as unknown as {
@@ -11,7 +12,7 @@ const internals = ws as unknown as {
 const PAYLOAD_BYTES_MAX = 300;
 
 /** Returns what a receiver emits, up to its first error, and how many messages bypassed it. */
-function receive(chunks: readonly Buffer[], isServer: boolean, isIntercepted: boolean) {
+function receive(chunks: readonly Buffer[], isServer: boolean, isIntercepted: boolean, slabs?: Slabs) {
   const receiver = new internals.Receiver({
     isServer,
     maxPayload: PAYLOAD_BYTES_MAX,
@@ -23,10 +24,14 @@ function receive(chunks: readonly Buffer[], isServer: boolean, isIntercepted: bo
   for (const name of ['ping', 'pong', 'conclude']) receiver.on(name, () => events.push(name));
   receiver.on('error', () => {});
   if (isIntercepted)
-    interceptPlainFrames(receiver, (parts) => {
-      bypassed++;
-      events.push(`true ${Buffer.concat(parts).toString('hex')}`);
-    });
+    interceptPlainFrames(
+      receiver,
+      (parts) => {
+        bypassed++;
+        events.push(`true ${Buffer.concat(parts).toString('hex')}`);
+      },
+      slabs,
+    );
   // The receiver unmasks in place.
   for (const chunk of chunks) receiver.write(Buffer.from(chunk));
   return { events, error: receiver.errored?.message, bypassed };
@@ -63,9 +68,11 @@ test('any frames in any chunks give the same messages and errors as `ws` alone',
     });
     for (const all of [encoded, [Buffer.concat(encoded)], [...split, rest]]) {
       const chunks = all.filter(({ length }) => length > 0);
-      const intercepted = receive(chunks, isServer, true);
-      bypassed += intercepted.bypassed;
-      expect({ ...intercepted, bypassed: 0 }).toEqual(receive(chunks, isServer, false));
+      for (const slabs of [undefined, new Slabs()]) {
+        const intercepted = receive(chunks, isServer, true, slabs);
+        bypassed += intercepted.bypassed;
+        expect({ ...intercepted, bypassed: 0 }).toEqual(receive(chunks, isServer, false));
+      }
     }
   });
   fc.assert(property, { numRuns: 1000 });

@@ -238,7 +238,7 @@ export class LogDirectory {
       timers,
       journal,
       slabs: this.slabs,
-      budget: new TailBudget(limits.tailCacheBytesMax),
+      budget: new TailBudget(limits.tailCacheBytesMax, this.slabs),
       sharedReads: new SharedReads(this.slabs, limits.readCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
       keyIndexer: new KeyIndexer({

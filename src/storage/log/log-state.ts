@@ -312,7 +312,7 @@ export class LogState {
     for (const batch of this.tail.from(offset)) {
       sizeBytes += batch.bytes.length;
       if (batch.endOffset > endOffset || (records.length > 0 && sizeBytes > bytesMax)) break;
-      records.push(batch.bytes);
+      records.push(this.tail.lend(batch));
       nextOffset = batch.endOffset;
     }
     return { records, nextOffset };

@@ -7,6 +7,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { errorDefinition } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
@@ -24,6 +25,7 @@ export interface ReplicaFetcherOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly limits: ReplicationLimits;
+  readonly slabs: Slabs | undefined;
   readonly crash: (error: Error) => never;
   /** Returns false while a leader may run a release that would treat a long wait as lag. */
   readonly hasIdleFetches: () => boolean;
@@ -198,8 +200,11 @@ export class ReplicaFetcher {
   #apply({ responses }: FetchResponse, startMs: number, touched: PartitionFollower[]): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     let progressed = false;
+    let isInUse = false;
+    let batch: Uint8Array | undefined;
     for (const { topicId, partitions } of responses) {
       for (const result of partitions) {
+        batch ??= result.records[0];
         const isLast = endsWatch(result);
         // Records or an error count as progress even if they are discarded below. They explain why the leader
         // responded early, so the next fetch does not need the delay that prevents busy loops.
@@ -214,10 +219,13 @@ export class ReplicaFetcher {
         const applied = isHeldBack ? undefined : followed.apply(position, result);
         if (isLast || applied?.progressed || applied?.done) this.#followed.settle(followed);
         progressed ||= applied?.progressed === true;
+        isInUse ||= applied?.done !== undefined;
         if (applied?.done) void this.#leaveOut(followed, applied.done);
         else if (applied?.progressed) touched.push(followed);
       }
     }
+    // The logs hold the batches that they have appended.
+    if (batch && !isInUse) this.#options.slabs?.releaseMessage(batch);
     return progressed;
   }
 

@@ -483,6 +483,7 @@ export class ReplicaManager {
       crash,
       fetchFrom,
       limits: this.#limits,
+      slabs: this.#options.logs.slabs,
       hasIdleFetches: () => this.#options.hasIdleFetches?.() ?? false,
       onFailure: () => this.#events.fetchFailures.add(),
       brokerEpoch: () => this.#brokerEpoch,

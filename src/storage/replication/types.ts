@@ -3,6 +3,7 @@
  * controller) and its limits.
  */
 
+import type { Slabs } from '../../platform/slabs.ts';
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,
@@ -211,6 +212,8 @@ export interface ReplicaLogs {
   create(topicId: string, partition: number, config: LogConfig): Promise<ReplicaLog>;
   remove(topicId: string, partition: number): Promise<void>;
   readonly maySalvage: boolean;
+  /** The pool in which the logs hold their newest batches. */
+  readonly slabs?: Slabs;
   /** Replaces a corrupt log with one that has gaps in place of the corrupt batches. */
   salvage(topicId: string, partition: number, leaderEpoch: number): Promise<void>;
 }

@@ -8,9 +8,11 @@ import type {
   MessageLimit,
   Restriction,
 } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import { nextTick, setImmediate, setTimeout } from '../../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from '../limits/buffer-budget.ts';
 import { isHangUp, reasonOfSocketError } from '../tcp/close-reason.ts';
+import { poolReads } from '../tcp/pooled-reads.ts';
 import { readAfterReset } from '../tcp/sockets.ts';
 import { mergeSmallParts } from '../websocket/ws-fragments.ts';
 import { FrameReader, OversizedFrameError } from './kafka-frames.ts';
@@ -27,6 +29,8 @@ export interface KafkaConnectionOptions {
   readonly idleTimeoutMs: number;
   readonly logger: Logger;
   readonly budget?: BufferBudget;
+  /** The pool into which large requests are read. */
+  readonly slabs?: Slabs | undefined;
 }
 
 /**
@@ -55,10 +59,11 @@ export class KafkaConnection implements Connection {
 
   constructor(
     socket: Socket,
-    { client, frameBytesMax, idleTimeoutMs, logger, budget }: KafkaConnectionOptions,
+    { client, frameBytesMax, idleTimeoutMs, logger, budget, slabs }: KafkaConnectionOptions,
   ) {
     this.#socket = socket;
-    this.#frames = new FrameReader(frameBytesMax);
+    this.#frames = new FrameReader(frameBytesMax, slabs);
+    if (slabs) poolReads(socket, () => this.#frames.space);
     this.#logger = logger;
     this.remote = client.remote;
     this.tls = client.tls;
@@ -143,6 +148,7 @@ export class KafkaConnection implements Connection {
     this.#restriction?.beforeRead();
     this.#frames.push(chunk);
     if (this.#reading) this.#deliver();
+    this.#frames.keepRest();
     this.#account();
     this.#restriction?.afterRead(chunk.length);
   }

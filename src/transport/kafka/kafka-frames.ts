@@ -1,13 +1,14 @@
 /** Splits a byte stream into Kafka frames, each prefixed with a 4-byte big-endian size. It performs no I/O. */
 
+import type { Slabs } from '../../platform/slabs.ts';
 import { readInt32 } from '../../protocol/bytes/bytes.ts';
+import { FrameBuffer, POOLED_BYTES_MIN } from '../tcp/frame-buffer.ts';
+import { isBorrowed, owned } from '../tcp/pooled-reads.ts';
 import { isProduce, ProduceOutline } from './kafka-produce-outline.ts';
 
 const SIZE_BYTES = 4;
 /** Every request contains at least an API key, a version and a correlation id. */
 const FRAME_BYTES_MIN = 8;
-/** The buffer of a partial frame grows to this multiple of the bytes received so far. */
-const BUFFER_GROWTH = 4;
 
 /** A frame has an invalid size. The rest of the stream cannot be parsed. */
 export class FrameError extends Error {
@@ -40,11 +41,18 @@ export class FrameReader {
   #sizeFilled = 0;
   /** The size of the current frame, or -1 until its size prefix is complete. */
   #frameBytes = -1;
-  #frame: Uint8Array | undefined;
+  #frame: FrameBuffer | undefined;
   #frameFilled = 0;
+  readonly #slabs: Slabs | undefined;
 
-  constructor(frameBytesMax: number) {
+  constructor(frameBytesMax: number, slabs?: Slabs) {
     this.frameBytesMax = frameBytesMax;
+    this.#slabs = slabs;
+  }
+
+  /** The memory into which the next bytes of the stream can be read directly, if there is any. */
+  get space(): Uint8Array | undefined {
+    return this.#chunks.length === 0 ? this.#frame?.space : undefined;
   }
 
   /** Bytes received but not yet returned as frames. */
@@ -63,6 +71,12 @@ export class FrameReader {
 
   push(chunk: Uint8Array): void {
     if (chunk.length > 0) this.#chunks.push(chunk);
+  }
+
+  /** Copies what is left of a borrowed chunk. Call it before the socket reads again. */
+  keepRest(): void {
+    const last = this.#chunks.pop();
+    if (last) this.#chunks.push(owned(last));
   }
 
   /**
@@ -89,6 +103,12 @@ export class FrameReader {
     const size = readInt32(chunk, 0);
     if (size < FRAME_BYTES_MIN || size > Math.min(this.frameBytesMax, chunk.length - SIZE_BYTES))
       return undefined;
+    if (isBorrowed(chunk)) {
+      if (size >= POOLED_BYTES_MIN) return undefined;
+      // One copy serves all small frames of the chunk.
+      this.#chunks[0] = owned(chunk);
+      return this.#wholeFrame(this.#chunks[0]);
+    }
     if (chunk.length === SIZE_BYTES + size) this.#chunks.shift();
     else this.#advance(chunk, SIZE_BYTES + size);
     return new Uint8Array(chunk.buffer, chunk.byteOffset + SIZE_BYTES, size);
@@ -122,43 +142,17 @@ export class FrameReader {
   }
 
   #readFrame(chunk: Uint8Array): Uint8Array | undefined {
-    const missing = this.#frameBytes - this.#frameFilled;
-    const taken = Math.min(missing, chunk.length);
-    const isWhole = taken === missing;
-    if (this.#frame === undefined && isWhole) {
-      this.#advance(chunk, taken);
-      this.#frameBytes = -1;
-      return chunk.subarray(0, taken);
-    }
-    if (taken === 0) return undefined;
-    this.#frame = this.#joined(chunk.subarray(0, taken));
-    this.#frameFilled += taken;
-    this.#advance(chunk, taken);
-    if (!isWhole) return undefined;
-    const buffer = this.#frame;
+    const piece = chunk.subarray(0, this.#frameBytes - this.#frameFilled);
+    if (piece.length === 0) return undefined;
+    this.#advance(chunk, piece.length);
+    this.#frame ??= new FrameBuffer(this.#frameBytes, this.#slabs);
+    this.#frameFilled += piece.length;
+    const frame = this.#frame.add(piece);
+    if (frame === undefined) return undefined;
     this.#frame = undefined;
     this.#frameFilled = 0;
-    const frame = buffer.subarray(0, this.#frameBytes);
     this.#frameBytes = -1;
     return frame;
-  }
-
-  /**
-   * Appends a piece to the frame buffer and returns the buffer. The first piece is not copied until a second
-   * arrives.
-   */
-  #joined(piece: Uint8Array): Uint8Array {
-    const before = this.#frame;
-    if (before === undefined) return piece;
-    const filled = this.#frameFilled;
-    const bytes = filled + piece.length;
-    let buffer = before;
-    if (buffer.length < bytes) {
-      buffer = Buffer.allocUnsafeSlow(Math.min(bytes * BUFFER_GROWTH, this.#frameBytes));
-      buffer.set(before.subarray(0, filled));
-    }
-    buffer.set(piece, filled);
-    return buffer;
   }
 
   /** Consumes `taken` bytes of the first chunk and returns the rest. */

@@ -1,5 +1,6 @@
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { Acceptor, ConnectionHandlers, Listener, ListenOptions } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import type { BufferBudget } from '../limits/buffer-budget.ts';
 import { type FrontOptions, ListenerFront } from '../tcp/listener-front.ts';
 import { type Sockets, systemSockets } from '../tcp/sockets.ts';
@@ -14,6 +15,8 @@ export interface KafkaNetworkOptions extends FrontOptions {
   readonly idleTimeoutMs?: number;
   /** Hooks that let tests control the sockets. By default, ordinary system sockets are used. */
   readonly sockets?: Sockets;
+  /** The pool into which large requests are read. */
+  readonly slabs?: Slabs | undefined;
   /** Limits the total buffer memory of all connections. Unlimited by default. */
   readonly budget?: BufferBudget;
 }

@@ -477,7 +477,7 @@ export class RpcConnection implements Caller, PushChannel {
   #finish({ metrics: apiMetrics, handledAt, onSent }: Finished, outcome: Outcome): void {
     if (outcome === 'close' && !this.#isEnded) this.close('a request failed and has no error response');
     if (this.#closed || typeof outcome === 'string') return;
-    this.#connection.send(outcome, onSent);
+    this.#connection.send(outcome, onSent, !this.isClient);
     const { metrics } = this.#options;
     metrics.bytesSent.add(bytesOf(outcome));
     apiMetrics?.sendSeconds.observe(metrics.meter.now() - handledAt);

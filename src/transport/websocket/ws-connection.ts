@@ -10,14 +10,16 @@ import type {
   Restriction,
   SharedMessage,
 } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import { nextTick, setImmediate } from '../../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from '../limits/buffer-budget.ts';
 import { CERTIFICATE_ADVICE } from '../tcp/certificate-advice.ts';
 import { closeText, isHangUp, reasonOfCode, reasonOfSocketError } from '../tcp/close-reason.ts';
+import { poolReads } from '../tcp/pooled-reads.ts';
 import { readAfterReset } from '../tcp/sockets.ts';
 import { type BroadcastQueue, frameOf, pongFrameOf } from './ws-broadcast.ts';
 import { fragmentsMax, mergeSmallParts, totalBytes } from './ws-fragments.ts';
-import { COPY_BYTES_MAX, interceptPlainFrames, type Receiver, wholeFrame } from './ws-frames.ts';
+import { COPY_BYTES_MAX, frameHeader, interceptPlainFrames, type Receiver, wholeFrame } from './ws-frames.ts';
 import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
 /** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
@@ -133,15 +135,16 @@ export class WsConnection implements Connection, MonitoredConnection {
 
   /**
    * Starts the heartbeat and sends the queued messages. Call it after the WebSocket handshake. `socket` is
-   * the underlying TCP socket, which in Bun is missing or has no byte counters.
+   * the underlying TCP socket, which in Bun is missing or has no byte counters. A node reads large messages into `slabs`.
    */
-  opened(socket: Socket | undefined): void {
+  opened(socket: Socket | undefined, slabs?: Slabs): void {
     this.#socket = socket;
     this.#opened = true;
     const { _socket, _receiver } = this.#ws as { _socket?: Socket; _receiver?: Receiver };
     if (_receiver && _socket === socket) {
       this.#receiver = _receiver;
-      interceptPlainFrames(_receiver, (parts) => this.#received(parts, true));
+      const spaceOf = interceptPlainFrames(_receiver, (parts) => this.#received(parts, true), slabs);
+      if (socket && slabs) poolReads(socket, spaceOf);
       if (socket && this.#handlers?.onHangUp) readAfterReset(socket, () => this.#hangUp());
     }
     if (this.#closing) return;
@@ -218,7 +221,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     return this.#reading;
   }
 
-  send(parts: readonly Uint8Array[], onSent?: () => void): void {
+  send(parts: readonly Uint8Array[], onSent?: () => void, isForNode = !this.#receiver?._isServer): void {
     if (this.#closing) return;
     if (!this.#opened) {
       this.#unsent.push(parts);
@@ -233,13 +236,22 @@ export class WsConnection implements Connection, MonitoredConnection {
     const bytes = totalBytes(parts);
     if (this.#receiver && bytes <= COPY_BYTES_MAX)
       this.#socket?.write(wholeFrame(parts, bytes, !this.#receiver._isServer), written);
-    else {
-      const fragments = mergeSmallParts(parts);
-      const last = fragments.length - 1;
-      for (const [index, fragment] of fragments.entries())
-        this.#ws.send(fragment, { binary: true, fin: index === last }, index === last ? written : undefined);
-    }
+    else this.#sendLarge(mergeSmallParts(parts), bytes, written, isForNode);
     this.#account();
+  }
+
+  /**
+   * A node gets one frame, which it reads into one slab. A client gets a fragment per batch, so that a record which
+   * the application keeps does not keep the whole response in memory.
+   */
+  #sendLarge(parts: readonly Uint8Array[], bytes: number, written: () => void, isForNode: boolean): void {
+    const socket = isForNode && this.#receiver ? this.#socket : undefined;
+    socket?.write(frameHeader(bytes, !this.#receiver?._isServer));
+    for (const [index, part] of parts.entries()) {
+      const fin = index === parts.length - 1;
+      if (socket) socket.write(part, fin ? written : undefined);
+      else this.#ws.send(part, { binary: true, fin }, fin ? written : undefined);
+    }
   }
 
   #written(onSent: () => void): (error?: Error | null) => void {

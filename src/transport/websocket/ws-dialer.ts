@@ -4,6 +4,7 @@ import { platform } from 'node:os';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { Connection, ConnectionHandlers, Dialer, Timers } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { HostResolver, type LookupProblem } from '../tcp/host-resolver.ts';
@@ -32,6 +33,8 @@ export interface WsDialerOptions {
   readonly timers?: Timers;
   /** The client certificate and trusted CAs for `wss:`. By default the system's CAs are trusted. */
   readonly identity?: { readonly pem: Pem } | undefined;
+  /** A node's pool, into which large messages are read. */
+  readonly slabs?: Slabs | undefined;
   /** Called after each DNS lookup that was slow or failed. */
   readonly onLookupProblem?: (problem: LookupProblem) => void;
 }
@@ -60,12 +63,14 @@ export class WsDialer implements Dialer {
   protected readonly timers: Timers;
   protected readonly resolver: HostResolver<LookupAddress[]>;
   readonly #heartbeat: Heartbeat;
+  readonly #slabs: Slabs | undefined;
   readonly #identity: { readonly pem: Pem } | undefined;
 
   constructor(options: WsDialerOptions = {}) {
     const { sockets = systemSockets, timers = nodeTimers, identity, onLookupProblem: onProblem } = options;
     this.resolver = new HostResolver({ lookUp, clock: nodeClock, timers, onProblem });
     this.#identity = identity;
+    this.#slabs = options.slabs;
     this.sockets = sockets;
     this.timers = timers;
     this.#heartbeat = new Heartbeat(timers);
@@ -126,7 +131,7 @@ export class WsDialer implements Dialer {
     connection.attach(handlers);
     ws.once('open', () => {
       stopWaiting?.();
-      connection.opened(socket);
+      connection.opened(socket, this.#slabs);
     });
     ws.once('close', () => stopWaiting?.());
     return connection;

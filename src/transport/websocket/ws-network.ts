@@ -118,7 +118,7 @@ export class WsNetwork extends WsDialer implements Network {
 
 type Client = Pick<Connection, 'remote' | 'tls' | 'proxy' | 'isRelayed'>;
 
-interface ListenerParts extends FrontOptions {
+interface ListenerParts extends FrontOptions, Pick<WsDialerOptions, 'slabs'> {
   readonly sockets: Sockets;
   readonly timers: Timers;
   readonly heartbeat: Heartbeat;
@@ -255,7 +255,7 @@ class WsListener implements Listener {
     connection.broadcastThrough(this.#broadcasts);
     if (this.#parts.budget) connection.charge(this.#parts.budget, request.socket);
     connection.attach(this.#withCleanup(connection, this.#options.onConnection(connection)));
-    connection.opened(request.socket);
+    connection.opened(request.socket, this.#parts.slabs);
   }
 
   #withCleanup(connection: WsConnection, handlers: ConnectionHandlers): ConnectionHandlers {

@@ -152,17 +152,10 @@ function withoutWithheld(
   );
 }
 
-/**
- * Returns a fetch's read buffers (slabs) to the pool. The batches that were read from disk for one partition
- * share a buffer, except possibly the first batch, so the buffer is released through the last batch.
- */
+/** Releases the slabs of a fetch's batches, whether they were read from the disk or the tail cache. */
 function release(slabs: Slabs, { responses }: FetchResponse): void {
-  for (const { partitions } of responses) {
-    for (const { records } of partitions) {
-      const last = records.at(-1);
-      if (last) slabs.release(last);
-    }
-  }
+  for (const { partitions } of responses)
+    for (const { records } of partitions) for (const batch of records) slabs.release(batch);
 }
 
 interface Resolved {

@@ -74,8 +74,10 @@ function responseOf(
     end += partitionData.length;
     return { name, topicId: found?.id ?? topicId, partitionResponses };
   });
-  if (results.every(isAppended))
+  if (results.every(isAppended)) {
+    releaseRequest(context, request, topics);
     return request.acks === 0 ? undefined : { responses, throttleTimeMs: 0, nodeEndpoints: [] };
+  }
   const leaders = new Set<number>();
   for (const { topicId, partitionResponses } of responses) {
     for (const [at, result] of partitionResponses.entries()) {
@@ -95,6 +97,16 @@ function responseOf(
   // With `acks=0` there is no response, so a failed write closes the connection, as in Kafka.
   if (from.caller.encoding === 'kafka') from.caller.close('a produce request with acks=0 failed');
   return undefined;
+}
+
+/** The logs hold the batches that they have appended. The scheduler of a delay topic keeps parts of them without that. */
+function releaseRequest(
+  { slabs }: BrokerContext,
+  request: ProduceRequest,
+  topics: readonly TopicWrite[],
+): void {
+  const batch = request.topicData[0]?.partitionData[0]?.records[0];
+  if (batch && !topics.some(({ found }) => found?.config.delay)) slabs.releaseMessage(batch);
 }
 
 const isAppended = ({ errorCode }: ProducedPartition): boolean => errorCode === ERROR_CODE.NONE;

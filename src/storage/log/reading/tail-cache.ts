@@ -6,6 +6,7 @@
 
 import { assert } from '../../../platform/assert.ts';
 import { pooledBytes } from '../../../platform/node-bytes.ts';
+import type { Slabs } from '../../../platform/slabs.ts';
 import type { Segment } from '../segments/segment.ts';
 import { Ring } from './ring.ts';
 
@@ -21,6 +22,8 @@ export interface TailBatch {
 
 interface CachedBatch extends TailBatch {
   readonly costBytes: number;
+  /** If the batch lies in a slab, the view through which the cache holds that. */
+  readonly held: Uint8Array | undefined;
   /**
    * The cache's running total of added bytes, across all logs, when this batch was added. Subtracting it from
    * the current total shows how many bytes a reader of this batch lags behind.
@@ -62,7 +65,8 @@ export class Tail {
     assert(baseOffset >= (this.last?.endOffset ?? baseOffset), 'cached batches are in offset order');
     const { chargedBytes } = this.#budget;
     const costBytes = this.#budget.charge(this, bytes);
-    this.#batches.push({ baseOffset, endOffset, bytes, segment, position, costBytes, chargedBytes });
+    const held = this.#budget.slabs.hold(bytes);
+    this.#batches.push({ baseOffset, endOffset, bytes, segment, position, costBytes, chargedBytes, held });
     this.#budget.trim();
   }
 
@@ -85,11 +89,16 @@ export class Tail {
   }
 
   /** Yields the cached batches in order, starting with the batch that contains `offset`. */
-  *from(offset: number): Generator<TailBatch, void, undefined> {
+  *from(offset: number): Generator<CachedBatch, void, undefined> {
     for (let i = this.#search(offset); i < this.#batches.length; i++) {
       const batch = this.#batches.at(i);
       if (batch !== undefined) yield batch;
     }
+  }
+
+  /** Returns the bytes of a cached batch for a reader. They stay valid after an eviction, until the reader releases them. */
+  lend({ bytes, held }: CachedBatch): Uint8Array {
+    return (held && this.#budget.slabs.hold(held)) ?? bytes;
   }
 
   /** Returns the newest batches, which must have `length` bytes together, as one array. */
@@ -105,7 +114,7 @@ export class Tail {
     return joined;
   }
 
-  /** Drops the batches that end after `endOffset`. */
+  /** Drops the batches that end after `endOffset`. It does not release their slabs, because a write may still use them. */
   truncate(endOffset: number): void {
     for (let batch = this.last; batch !== undefined && batch.endOffset > endOffset; batch = this.last) {
       this.#budget.release(this.#batches.pop()?.costBytes ?? 0);
@@ -125,6 +134,7 @@ export class Tail {
     if (first === undefined || first.endOffset > this.writtenOffset) return false;
     this.#batches.shift();
     this.#budget.release(first.costBytes);
+    if (first.held) this.#budget.slabs.release(first.held);
     return true;
   }
 
@@ -148,6 +158,7 @@ export class Tail {
  * batches, pausing the node for about 30 ms.
  */
 export class TailBudget {
+  readonly slabs: Slabs;
   readonly #bytesMax: number;
   #bytes = 0;
   #chargedBytes = 0;
@@ -160,7 +171,8 @@ export class TailBudget {
   readonly #queue = new Ring<Tail>();
   #newestBuffer: ArrayBufferLike | undefined;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, slabs: Slabs) {
+    this.slabs = slabs;
     this.#bytesMax = bytesMax;
   }
 
