@@ -25,7 +25,7 @@ export interface ReplicaFetcherOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly limits: ReplicationLimits;
-  readonly slabs: Slabs | undefined;
+  readonly slabs?: Slabs | undefined;
   readonly crash: (error: Error) => never;
   /** Returns false while a leader may run a release that would treat a long wait as lag. */
   readonly hasIdleFetches: () => boolean;
