@@ -34,13 +34,11 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
       client.producer().send({ topic, partition: n % 2, key: `${n}`, value });
     const run = (text: string) => sql(text.replaceAll('@', topic));
     const rows = () => run('SELECT n FROM @.t ORDER BY n').then(String, () => 'no table');
-    await client
-      .admin()
-      .createTopic({
-        name: topic,
-        partitions: 2,
-        configs: { 'cleanup.policy': 'compact', 'keep.tombstones': 'true' },
-      });
+    await client.admin().createTopic({
+      name: topic,
+      partitions: 2,
+      configs: { 'cleanup.policy': 'compact', 'keep.tombstones': 'true' },
+    });
     await run('CREATE SCHEMA @');
     for (const n of [1, 2]) await send(n);
     const first = await start();
