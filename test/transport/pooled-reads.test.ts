@@ -55,6 +55,24 @@ test('a paused socket still notices that its peer has gone', async () => {
   expect(await once(socket, 'error')).toMatchObject([{ code: 'ECONNRESET' }]);
 });
 
+test('a socket that is resumed for one small chunk at a time does not read ahead without a limit', async () => {
+  const { client, socket } = await socketPair();
+  const turn = () => new Promise(setImmediate);
+  poolReads(socket, () => undefined);
+  socket.on('data', () => socket.pause()).pause();
+  client.setNoDelay(true);
+  for (let sent = 1; sent <= 50; sent++) {
+    client.write('a');
+    while (socket.readableLength < sent) await turn();
+  }
+  client.write(Buffer.alloc(8 * 2 ** 20));
+  for (let chunks = 0; chunks < 40; chunks++) {
+    await once(socket.resume(), 'data');
+    await turn();
+  }
+  expect(socket.readableLength).toBeLessThan(2 ** 18);
+});
+
 test('a declared size reserves only a multiple of the bytes that have arrived', () => {
   const frame = new FrameBuffer(2 ** 30, new Slabs());
   frame.add(new Uint8Array(10_000));

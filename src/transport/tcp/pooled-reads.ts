@@ -51,8 +51,10 @@ export function poolReads(socket: Socket, spaceOf: () => Uint8Array | undefined)
   };
   // A chunk that waits in the stream can complete the frame before the next read.
   internals[nextBuffer] = () => (isFlowing() && spaceOf()) || shared;
-  // With `onread`, a paused socket would stop reading at once, and so miss that its peer has closed it.
-  socket.pause = () => Duplex.prototype.pause.call(socket) as Socket;
+  // With `onread`, these ignore the stream's buffer: a pause would miss that the peer has closed the connection, and
+  // each resume would read on, however much is waiting.
+  const { pause, resume, read } = Duplex.prototype;
+  Object.assign(socket, { pause, resume, read });
   internals._handle.useUserBuffer(shared);
 }
 
