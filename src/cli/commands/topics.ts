@@ -382,7 +382,7 @@ async function addPartitions(admin: Admin, topic: string, total: number): Promis
   await admin.createPartitions(topic, total);
   if (has('cleanup.policy', 'compact') && !has('keep.tombstones', 'true'))
     note(
-      'keys move to other partitions, and their older values stay behind. The topic now has keep.tombstones=true, so that deleted keys stay deleted.',
+      'keys move to other partitions, and their older values stay behind. The topic now has keep.tombstones=true, so that deleted keys stay deleted in lookups and sinks. A view or a streams table can show them again.',
     );
 }
 
