@@ -19,6 +19,12 @@ export const CORRECTIONS: readonly Correction[] = [
       'a job that a rate limit holds back stays waiting, as on Redis, instead of being counted as delayed',
   },
   {
+    release: 'f02b889a',
+    file: 'test/cli/topics.test.ts',
+    name: /^alter warns when it adds partitions to a compacted topic/,
+    reason: 'the cluster now sets keep.tombstones itself, so the warning no longer tells the user to set it',
+  },
+  {
     release: 'b49bbf1d',
     file: 'test/client/serde.test.ts',
     name: /^json rejects a nested ({}|Error|1|NaN|Infinity|Invalid Date)/,
