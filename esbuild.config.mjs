@@ -261,11 +261,11 @@ async function bundleNode(outdir = 'dist') {
     [modules, otel, react].flatMap(({ outputFiles }) => outputFiles),
     outdir,
   );
-  // V8's code cache works only for scripts, so each command is one CommonJS function without dynamic imports.
+  // V8's code cache works only for scripts, so each bundle is one CommonJS function without dynamic imports.
   // `src/cli/compiled.ts` loads it.
   const programs = await build({
     ...options,
-    entryPoints: ['src/cli/odradek.ts', 'src/cli/cluster.ts', 'src/cli/node.ts'],
+    entryPoints: { odradek: 'src/cli/programs.ts', cluster: 'src/cli/cluster.ts' },
     outdir: join(outdir, 'programs'),
     outExtension: { '.js': '.cjs' },
     format: 'cjs',

@@ -30,9 +30,11 @@ const DIGEST_BYTES = 20;
  * Loads a bundled program, using V8's code cache if one exists. Compilation would otherwise take a third of a
  * node's startup time. The cache is stored next to the program, so only users who can modify the program can
  * modify the cache. If that directory is read-only, every start compiles the program.
+ * @param use names the cache, since each use of a bundle compiles other functions, and may set other V8 flags
  */
 export function loadProgram<Exports>(
   name: string,
+  use: string,
   directory: string = join(packageRoot, 'dist/programs'),
 ): LoadedProgram<Exports> {
   const file = join(directory, `${name}.cjs`);
@@ -42,7 +44,7 @@ export function loadProgram<Exports>(
   // or CPU, but compares the source only by length, so it would run stale code after an edit that keeps the
   // length.
   const { ctimeMs } = statSync(file);
-  const compiledFile = `${file}.compiled`;
+  const compiledFile = join(directory, `${use}.compiled`);
   const cachedData = readCompiled(compiledFile, ctimeMs);
   const script = new Script(source, { filename: file, ...(cachedData && { cachedData }) });
   const module = { exports: {} as Exports };

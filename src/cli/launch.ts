@@ -2,11 +2,14 @@
 import { loadProgram } from './compiled.ts';
 import { plainStart, startNode } from './start-node.ts';
 
+type Bundle = typeof import('./programs.ts') | typeof import('./cluster.ts');
+
 export async function launch(name: 'odradek' | 'cluster'): Promise<void> {
   const args = process.argv.slice(2);
   const start = name === 'odradek' ? plainStart(args) : undefined;
   if (start) return startNode(start);
-  const { exports, keepCompiled } = loadProgram<typeof import('./odradek.ts')>(name);
-  await exports.main(args);
+  const { exports, keepCompiled } = loadProgram<Bundle>(name, name);
+  const { main } = 'commands' in exports ? await exports.commands() : exports;
+  await main(args);
   keepCompiled();
 }

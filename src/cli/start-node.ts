@@ -13,7 +13,7 @@ interface StartArguments extends NodeArguments {
 }
 
 /** Runs a node in this process until SIGTERM or SIGINT. */
-export function startNode(
+export async function startNode(
   { pretty, set, ...sources }: StartArguments,
   onReady?: (ports: NodePorts) => void,
 ): Promise<void> {
@@ -21,8 +21,9 @@ export function startNode(
   collectLessOften();
   const endStart = startWithSmallHeap();
   stayOptimized();
-  const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
-  return exports.main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
+  const { exports, keepCompiled } = loadProgram<typeof import('./programs.ts')>('odradek', 'node');
+  const { main } = await exports.node();
+  return main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
     onReady?.(ports);
     endStart();
     keepCompiled();

@@ -25,7 +25,7 @@ const write = (answer: string) =>
     file,
     `(function (exports, require, module, __filename, __dirname) { exports.answer = () => '${answer}'; })`,
   );
-const load = () => loadProgram<{ answer(): string }>('program', dir);
+const load = (use = 'program.cjs') => loadProgram<{ answer(): string }>('program', use, dir);
 const compiled = () => readFileSync(`${file}.compiled`);
 
 describe('the code cache', () => {
@@ -40,6 +40,13 @@ describe('the code cache', () => {
     expect(second.exports.answer()).toBe('one');
     second.keepCompiled();
     expect(compiled().equals(kept)).toBe(true);
+  });
+
+  it('is separate for each use of a bundle', () => {
+    write('one');
+    load('commands').keepCompiled();
+    load('node').keepCompiled();
+    expect(readdirSync(dir).sort()).toEqual(['commands.compiled', 'node.compiled', 'program.cjs']);
   });
 
   it('is not used for a changed program, even one of the same length', () => {
