@@ -1,10 +1,8 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
 import type { Odradek } from '../../../src/client/node.ts';
-import { nodeSince, npmPackage } from '../../compat/client-packages.ts';
+import { CLIENT_NAMES, type ClientName, clientCommand } from './clients.ts';
 
 /** The results of one client. */
 interface Measured {
@@ -13,31 +11,6 @@ interface Measured {
   readonly p99Ms: number;
 }
 
-interface Client {
-  /** The name of the client's adapter file in this directory. */
-  readonly program: string;
-  /** Undefined if the package cannot be installed. */
-  readonly directory: string | undefined;
-  /** The Node.js executable for this client, or null if none is new enough. Defaults to the current one. */
-  readonly node?: string | null;
-  readonly isOurs?: boolean;
-}
-
-// Confluent's client compiles its native addon if it cannot download it. This links it to the system
-// libraries.
-process.env.CKJS_LINKING ??= 'dynamic';
-
-const CLIENTS: readonly Client[] = [
-  { program: 'odradek', directory: resolve('.'), isOurs: true },
-  { program: 'kafkajs', directory: resolve('node_modules/kafkajs') },
-  {
-    program: 'platformatic',
-    directory: npmPackage('@platformatic/kafka', '2.15.0'),
-    node: nodeSince(22) ?? null,
-  },
-  { program: 'confluent', directory: npmPackage('@confluentinc/kafka-javascript', '1.11.1', 'with scripts') },
-];
-
 /** Runs the same workload with each Node.js client in a separate process. Returns one result line per client. */
 export async function compareClients(
   cluster: LocalCluster,
@@ -45,27 +18,27 @@ export async function compareClients(
   records: number,
 ): Promise<string[]> {
   const lines: string[] = [];
-  for (const each of CLIENTS) {
+  for (const each of CLIENT_NAMES) {
     const measured = await measure(each, cluster, client, records);
-    lines.push(`${each.program.padEnd(12)} ${measured ? text(measured) : 'could not be installed'}`);
+    lines.push(`${each.padEnd(12)} ${measured ? text(measured) : 'could not be installed'}`);
   }
   return lines;
 }
 
 async function measure(
-  { program, directory, node = process.execPath, isOurs }: Client,
+  name: ClientName,
   cluster: LocalCluster,
   client: Odradek,
   records: number,
 ): Promise<Measured | undefined> {
-  if (node === null || directory === undefined || !existsSync(directory)) return undefined;
-  const topic = `client-${program}`;
+  const command = clientCommand(name, 'measure.mjs');
+  if (!command) return undefined;
+  const topic = `client-${name}`;
   for (const each of [topic, `${topic}-paced`])
     await client.admin().createTopic({ name: each, partitions: 6, replicationFactor: 3 });
-  const script = resolve('test/bench/clients/measure.mjs');
-  const bootstrap = isOurs ? cluster.bootstrap : cluster.kafkaBootstrap;
-  const args = [script, program, directory, bootstrap, topic, `${records}`];
-  const { stdout } = await promisify(execFile)(node, args);
+  const [node, ...args] = command;
+  const bootstrap = name === 'odradek' ? cluster.bootstrap : cluster.kafkaBootstrap;
+  const { stdout } = await promisify(execFile)(node, [...args, bootstrap, topic, `${records}`]);
   return JSON.parse(stdout.trimEnd().split('\n').at(-1) ?? '');
 }
 

@@ -7,6 +7,7 @@ export async function open(directory, brokers) {
   await producer.connect();
   return {
     produce: (topic, values) => producer.send({ topic, acks: -1, messages: values.map((value) => ({ value })) }),
+    send: (topic, key, value) => producer.send({ topic, acks: -1, messages: [{ key, value }] }),
     consume: async (topic, group, onValues) => {
       const consumer = kafka.consumer({ groupId: `${topic}-${group}`, maxWaitTimeInMs: 500 });
       await consumer.connect();

@@ -5,6 +5,7 @@ export async function open(directory, bootstrap) {
   const producer = client.producer();
   return {
     produce: (topic, values) => producer.sendMany(values.map((value) => ({ topic, value }))),
+    send: (topic, key, value) => producer.send({ topic, key, value }),
     consume: async (topic, group, onValues) => {
       const consumer = client.consumer({ group: `${topic}-${group}`, autoOffsetReset: 'earliest', value: bytes });
       consumer.subscribe(topic);

@@ -11,6 +11,8 @@ export interface Contender {
   readonly name: string;
   /** The addresses for Kafka's clients. */
   readonly bootstrap: string;
+  /** The addresses for Odradek's client. Kafka has none. */
+  readonly webSocketBootstrap?: string;
   /** The processes of its nodes. */
   readonly pids: readonly number[];
   readonly tools: KafkaTools;

@@ -45,10 +45,14 @@ const TOOL_SECONDS_MAX = 150;
 const PACED_WARM_UP = { short: { perSecond: 2_000, seconds: 2 }, long: { perSecond: 5_000, seconds: 80 } };
 const rounds = Number(values.rounds ?? (values.quick ? 3 : 5));
 const all = values.records ? [linesTrial(Number(values.records))] : TRIALS;
+const wanted = values.only.split('|');
 const trials = all.filter(
-  ({ quick, rows }) => (quick || !values.quick) && rows.some(({ name }) => name.includes(values.only)),
+  ({ quick, rows }) =>
+    (quick || !values.quick) && rows.some(({ name }) => wanted.some((text) => name.includes(text))),
 );
-const timesRecords = trials.some(({ rows }) => rows.some(({ name }) => /^(send to|100 callers)/.test(name)));
+const timesRecords = trials.some(({ rows }) =>
+  rows.some(({ name }) => /^(send to|100 callers|main job)/.test(name)),
+);
 const isThorough = timesRecords && !values.quick && !values.before && !values.minutes;
 const startedMs = performance.now();
 const say = (line: string) =>

@@ -51,6 +51,7 @@ export class OdradekCluster implements Stoppable {
     return {
       name,
       bootstrap: cluster.kafkaBootstrap,
+      webSocketBootstrap: cluster.bootstrap,
       get pids() {
         return cluster.nodes.flatMap(({ pid }) => pid ?? []);
       },

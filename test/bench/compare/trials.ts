@@ -1,5 +1,6 @@
 import { calling } from './callers.ts';
 import { losingLeader, pacing, starting } from './latency.ts';
+import { runningMainJob } from './main-job.ts';
 import { producing, reading, readingWhileProducing, writingLines } from './throughput.ts';
 import { transacting } from './transactions.ts';
 import { type Row, type Trial, trial } from './trial.ts';
@@ -35,6 +36,12 @@ const callers = (name: string) => ({
   cpuMicroseconds: { name: `${name}: CPU of the nodes`, unit: 'µs/record' },
 });
 
+const mainJob = (name: string) => ({
+  kafkajs: rate(`${name}, against kafkajs`),
+  platformatic: rate(`${name}, against @platformatic/kafka`),
+  confluent: rate(`${name}, against Confluent's client`),
+});
+
 /** Creates a trial in which kcat produces the given number of 100-byte records. */
 export const linesTrial = (records: number): Trial =>
   trial(throughput('kcat writes 100 B'), writingLines({ records, recordBytes: 100 }));
@@ -66,6 +73,8 @@ export const TRIALS: readonly Trial[] = [
   ),
   trial(callers('100 callers, 1 partition'), calling({ partitions: 1, seconds: 4 })),
   trial(callers('100 callers, 100 partitions'), calling({ partitions: 100, seconds: 4 })),
+  trial(mainJob('main job, 100 callers'), runningMainJob(100)),
+  trial(mainJob('main job, one caller'), runningMainJob(1)),
   trial(latency('send to ack, 1,000/s'), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
