@@ -14,7 +14,7 @@ import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { figureText } from './compare/table.ts';
-import { cpuSeconds, memoryBytes } from './node-costs.ts';
+import { countRequests, cpuSeconds, memoryBytes } from './node-costs.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const WINDOWS = 12;
@@ -103,6 +103,7 @@ async function runWindow(): Promise<number[]> {
   return latencies.map((each) => percentile(each, 0.99));
 }
 
+const requests = await countRequests(cluster);
 const rows: string[][] = [];
 for (let window = 1; window <= WINDOWS; window++) {
   const cpuBefore = cpuSeconds(pids);
@@ -115,6 +116,7 @@ for (let window = 1; window <= WINDOWS; window++) {
 }
 const titles = ['Minute', 'Largest node, MB', 'Client, MB', 'CPU of the nodes, %'];
 console.log(markdownTable([...titles, ...LOADS.map(({ title }) => `${title}, p99 in ms`)], rows));
+console.log(`Requests per second: ${await requests((WINDOWS * WINDOW_MS) / 1000)}`);
 await sleep(2000);
 console.log(
   `${counts.sent} records sent, ${counts.consumed} consumed, ${counts.pushed} pushed; ${jobs} jobs`,
