@@ -16,6 +16,7 @@ import {
 import { hasKeys, type KeyScope, NO_KEYS, type ScopeProblem, type ScopeRules, scopeOf } from './key-scope.ts';
 import {
   DEFAULT_ISSUER,
+  groupsByEffect,
   type Principal,
   principalText,
   sharesKeysOfUsers,
@@ -139,8 +140,8 @@ function obtain<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value)
 interface Identities {
   readonly isSuperUser: boolean;
   readonly grantees: readonly string[];
-  /** Without the edition, a user of `security.oauthBearer` is `User:NAME`. Adopting it must not lift a DENY entry. */
-  readonly formerGrantees: readonly string[];
+  /** The grantees to which only DENY entries apply. */
+  readonly denyOnlyGrantees: readonly string[];
 }
 
 /** Returns the read access that all users of the sender's issuer have. It depends on nothing that a token says. */
@@ -218,7 +219,7 @@ export class Permissions {
    * restriction. DENY takes precedence over ALLOW.
    */
   keyScope(sender: Sender, operation: Operation, resource: Resource, name: string): KeyScope | undefined {
-    const { isSuperUser, grantees, formerGrantees } = this.#identitiesOf(sender);
+    const { isSuperUser, grantees, denyOnlyGrantees } = this.#identitiesOf(sender);
     if (isSuperUser) return undefined;
     const { isEndUser = false } = sender.principal;
     const covering = this.#entriesOf(resource).covering(name);
@@ -229,7 +230,7 @@ export class Permissions {
         : NO_KEYS;
     let [allowed, denied] = [0, 0];
     for (const grants of covering) {
-      for (const grantee of formerGrantees) denied |= grants.get(grantee)?.denied ?? 0;
+      for (const grantee of denyOnlyGrantees) denied |= grants.get(grantee)?.denied ?? 0;
       for (const grantee of grantees) {
         const grant = grants.get(grantee);
         allowed |= grant?.allowed ?? 0;
@@ -252,11 +253,13 @@ export class Permissions {
 
   /** Returns whether a DENY entry applies, so that no ALLOW entry would help. */
   isForbidden(sender: Sender, operation: Operation, resource: Resource, name: string): boolean {
-    const { grantees, formerGrantees } = this.#identitiesOf(sender);
+    const { grantees, denyOnlyGrantees } = this.#identitiesOf(sender);
     return this.#entriesOf(resource)
       .covering(name)
       .some((grants) =>
-        [...grantees, ...formerGrantees].some((each) => (grants.get(each)?.denied ?? 0) & denying(operation)),
+        [...grantees, ...denyOnlyGrantees].some(
+          (each) => (grants.get(each)?.denied ?? 0) & denying(operation),
+        ),
       );
   }
 
@@ -308,18 +311,17 @@ export class Permissions {
       principal.type === USER && text.includes('=')
         ? [...new Set([text, escapedTwice(text)].map(fromJavaSpelling))]
         : [text];
-    const names = [...spellings, ...(principal.groups ?? [])];
+    const { granting, denyOnly } = groupsByEffect(principal);
+    // Without the edition, a user of `security.oauthBearer` is `User:NAME`. Adopting it must not lift a DENY entry.
+    if (principal.type === typeAt(USER, DEFAULT_ISSUER))
+      denyOnly.push(fromJavaSpelling(`${USER}:${principal.name}`));
+    const names = [...spellings, ...granting];
+    const granteesOf = (name: string) => [granteeOf(name, host), granteeOf(name, WILDCARD)];
     const identities = {
       host,
-      formerGrantees:
-        principal.type === typeAt(USER, DEFAULT_ISSUER)
-          ? [host, WILDCARD].map((each) => granteeOf(fromJavaSpelling(`${USER}:${principal.name}`), each))
-          : [],
       isSuperUser: !principal.isEndUser && names.some((each) => this.#superUsers.has(each)),
-      grantees: [...names, ...wildcardsOf(principal)].flatMap((each) => [
-        granteeOf(each, host),
-        granteeOf(each, WILDCARD),
-      ]),
+      grantees: [...names, ...wildcardsOf(principal)].flatMap(granteesOf),
+      denyOnlyGrantees: denyOnly.flatMap(granteesOf),
     };
     this.#identities.set(principal, identities);
     return identities;

@@ -24,7 +24,7 @@ export interface Principal {
   readonly name: string;
   /** The claims of the caller's token, for ACLs with key patterns. They must not be logged. */
   readonly claims?: ReadonlyMap<string, unknown>;
-  /** The groups of the caller's token, such as `Group@staff:support`. */
+  /** The groups of the caller's token, such as `Group@staff:support`. Evaluate them with `groupsByEffect`. */
   readonly groups?: readonly string[];
   /** True if the issuer is limited to end users, to whom only grants with a key pattern apply. */
   readonly isEndUser?: true;
@@ -54,6 +54,23 @@ export const principalText = ({ type, name }: Principal): string => `${type}:${n
 /** Returns the type of the users or groups of an issuer. */
 export const typeAt = (type: string, issuer: string | undefined): string =>
   issuer === undefined ? type : `${type}@${issuer}`;
+
+/**
+ * Marks a group to which only DENY entries apply, as in `!Group@staff:contractors`. The mark is part of the name so
+ * that sessions and group members keep their stored format: a node of release 1.0.0 keeps such a group, and matches
+ * none of the real group's ACLs.
+ */
+const DENY_ONLY = '!';
+
+export const denyOnlyGroup = (group: string): string => DENY_ONLY + group;
+
+/** Returns the groups that can grant access, and those to which only DENY entries apply, without their mark. */
+export const groupsByEffect = ({ groups = [] }: Principal): { granting: string[]; denyOnly: string[] } => ({
+  granting: groups.filter((group) => !group.startsWith(DENY_ONLY)),
+  denyOnly: groups
+    .filter((group) => group.startsWith(DENY_ONLY))
+    .map((group) => group.slice(DENY_ONLY.length)),
+});
 
 /** Returns the wildcards that cover a principal. The last one is `User:*`. */
 export const wildcardsOf = ({ type }: Principal): string[] =>

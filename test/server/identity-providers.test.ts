@@ -14,9 +14,11 @@ const SECRET = 'signs the tokens of the mock provider';
 const nowSeconds = () => Math.floor(Date.now() / 1000);
 
 interface Setup {
+  readonly name?: string;
   readonly issuer?: object;
   readonly others?: object;
   readonly client?: object;
+  readonly superUsers?: string[];
   readonly idToken?: object;
   /** Without claims, the access token is opaque. */
   readonly accessToken?: object;
@@ -28,7 +30,7 @@ interface Setup {
 }
 
 async function start(setup: Setup) {
-  const { idToken, accessToken, accessTokenSecret, userInfo = {}, method = 'post' } = setup;
+  const { idToken, accessToken, accessTokenSecret, userInfo = {}, method = 'post', name = 'staff' } = setup;
   const server = createServer();
   const url = await listen(server);
   const sign = (claims: object = {}, secret = SECRET) =>
@@ -76,8 +78,9 @@ async function start(setup: Setup) {
     config: {
       security: {
         ...security,
-        issuers: { staff, ...setup.others },
-        console: { ...CLIENT, issuer: 'staff', ...setup.client },
+        superUsers: setup.superUsers ?? security.superUsers,
+        issuers: { [name]: staff, ...setup.others },
+        console: { ...CLIENT, issuer: name, ...setup.client },
       },
     },
   });
@@ -120,7 +123,6 @@ describe('the groups of a console session', () => {
 
   test.each<[string, Setup]>([
     ["Keycloak's access token", { accessToken: { aud: 'account', ...roles('support') } }],
-    ['the access token, beside an empty list', { idToken: roles(), accessToken: roles('support') }],
     ['the ID token, if UserInfo rejects an opaque token', { idToken: roles('support'), userInfo: 401 }],
     [
       'the ID token, beside an access token with other keys',
@@ -133,10 +135,58 @@ describe('the groups of a console session', () => {
     expect(await logIn()).toMatchObject({ name: 'ada', groups: support });
   });
 
-  test('are those of all sources, so that none hides a deny entry', async () => {
-    const setup = { idToken: roles('c'), userInfo: roles('b', 'c'), accessToken: roles('a') };
+  test.each<[Setup, string[]]>([
+    [
+      { idToken: roles('c'), userInfo: roles('b', 'c'), accessToken: roles('a') },
+      ['Group@staff:c', '!Group@staff:a', '!Group@staff:b'],
+    ],
+    [{ userInfo: roles('b'), accessToken: roles('a', 'b') }, ['Group@staff:b', '!Group@staff:a']],
+    [{ idToken: roles(), accessToken: roles('a') }, ['!Group@staff:a']],
+    [{ idToken: roles(), accessToken: { realm_access: { roles: {} } } }, []],
+  ])('are those of the first source, and later ones add only deny-only groups: %j', async (setup, groups) => {
     const { logIn } = await start({ issuer, ...setup });
-    expect((await logIn()).groups).toEqual(['Group@staff:a', 'Group@staff:b', 'Group@staff:c']);
+    expect((await logIn()).groups).toEqual(groups);
+  });
+
+  test('of a later source match deny entries, but no allow entry and no super user', async () => {
+    const { cluster, logIn } = await start({
+      issuer,
+      superUsers: ['Group@staff:root'],
+      idToken: roles('first'),
+      accessToken: roles('later', 'root'),
+    });
+    const admin = cluster.client(owner).admin();
+    for (const name of ['allowed', 'denied', 'other']) await admin.createTopic({ name });
+    const entry = (permission: 'allow' | 'deny', group: string, name: string) =>
+      ({
+        permission,
+        principal: `Group@staff:${group}`,
+        operation: 'describe',
+        resource: 'topic',
+        name,
+      }) as const;
+    await admin.createAcls([
+      entry('allow', 'first', 'allowed'),
+      entry('allow', 'first', 'denied'),
+      entry('deny', 'later', 'denied'),
+      entry('allow', 'later', 'other'),
+    ]);
+    const { username, password } = await logIn();
+    const sasl = { mechanism: 'SCRAM-SHA-256', username: `${username}`, password: `${password}` } as const;
+    expect(await cluster.client({ sasl }).admin().listTopics()).toMatchObject([{ name: 'allowed' }]);
+  });
+
+  test('of a later source are ignored, with a warning, if the session could not store them', async () => {
+    const name = 'n'.repeat(32);
+    const many = Array.from({ length: 255 }, (_, at) => `${at}`.padEnd(32, 'x'));
+    const { logIn, messages } = await start({
+      issuer,
+      name,
+      idToken: roles('a'),
+      accessToken: roles(...many),
+    });
+    expect((await logIn()).groups).toEqual([`Group@${name}:a`]);
+    expect(messages()).toContain('A console login ignores a source of groups, so deny entries may not apply');
   });
 
   test.each<[string, Setup]>([
@@ -165,7 +215,7 @@ describe('the groups of a console session', () => {
       { accessToken: roles('support'), accessTokenSecret: SECRET.toUpperCase() },
     ],
     ['must list all groups', { accessToken: { _claim_names: { 'realm_access.roles': 'src1' } } }],
-    ['invalid access token', { idToken: roles(), accessToken: { realm_access: { roles: {} } } }],
+    ['invalid access token', { accessToken: { realm_access: { roles: {} } } }],
     ['invalid UserInfo response', { userInfo: { realm_access: { roles: {} } } }],
     ['invalid ID token', { idToken: { realm_access: { roles: {} } }, accessToken: roles('support') }],
     ['UserInfo', { userInfo: 401 }],

@@ -9,7 +9,8 @@ import {
 } from '../../src/cluster/controller/access/console-sessions.ts';
 import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
-import { isSessionRevoked } from '../../src/security/credentials.ts';
+import { consolePrincipal, isSessionRevoked } from '../../src/security/credentials.ts';
+import { groupsByEffect, parsePrincipal, storedPrincipal } from '../../src/security/principal.ts';
 
 const SESSION = {
   type: 'ConsoleSession',
@@ -30,6 +31,17 @@ test('the records have a fixed encoding', () => {
   const records = [SESSION, removalOf('s')];
   expect(Buffer.from(encodeRecords(records, 24)).toString('hex')).toBe(STORED);
   expect(decodeRecords(new Uint8Array(Buffer.from(STORED, 'hex')))).toEqual(records);
+});
+
+test('a deny-only group is stored as a marked group, which release 1.0.0 keeps and does not match', () => {
+  const stored = '9192cce199a173a6557365723a6192a167a22168930102c40108030405c40106c40107';
+  const session = { ...SESSION, groups: ['g', '!h'] };
+  expect(Buffer.from(encodeRecords([session], 24)).toString('hex')).toBe(stored);
+  expect(decodeRecords(new Uint8Array(Buffer.from(stored, 'hex')))).toEqual([session]);
+  // The coordinator of a consumer group receives the principal as text.
+  const forwarded = parsePrincipal(storedPrincipal(consolePrincipal(session)));
+  expect(groupsByEffect(forwarded)).toEqual({ granting: ['g'], denyOnly: ['h'] });
+  expect(groupsByEffect(consolePrincipal(SESSION))).toEqual({ granting: ['g'], denyOnly: [] });
 });
 
 const imageWith = (length: number, principalOf: (at: number) => string) =>

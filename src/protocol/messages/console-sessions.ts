@@ -18,6 +18,7 @@ export const consoleSessionFields = {
   username: string(255),
   /** Such as `User@staff:alice`. */
   principal: string(),
+  /** A leading `!` marks a group to which only DENY entries apply. */
   groups: array(string()),
   /** The password with which the user logged in, and with which the session ends. Null for a token. */
   password: struct({ mechanism: int8(), id: int64(), storedKey: bytes() }).nullable(),

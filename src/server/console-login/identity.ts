@@ -1,9 +1,10 @@
 /** Finds the name and the groups of a user among what an OpenID Connect provider returns for a login. */
 
 import { compactVerify, decodeJwt, type JWTPayload } from 'jose';
+import { fitsInSession } from '../../cluster/controller/access/console-sessions.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
-import { type Principal, principalText } from '../../security/principal.ts';
+import { denyOnlyGroup, GROUP, type Principal, principalText, typeAt } from '../../security/principal.ts';
 import {
   groupsIn,
   type Issuer,
@@ -25,8 +26,9 @@ export function requestedScopes(scopes: readonly string[], { requiredScope }: Is
 }
 
 /**
- * Each claim comes from the ID token, or else from UserInfo. The groups come from both and from the access token,
- * which is the only place where Keycloak puts roles by default. A group that is left out could have a deny entry.
+ * Each claim comes from the ID token, or else from UserInfo. The groups can also come from the access token, which is
+ * the only place where Keycloak puts roles by default. Only the first source with the claim grants access, because a
+ * provider may filter that list on purpose. The groups of later sources count for deny entries.
  */
 export async function loginPrincipal(
   login: ProviderLogin,
@@ -62,7 +64,7 @@ export async function loginPrincipal(
       { source, subject: claims.sub, reason: reasonOf(error), configKey },
       'A console login ignores a source of groups, so deny entries may not apply',
     );
-  let groups: string[] | undefined;
+  let groups: LoginGroups | undefined;
   if (groupsClaimName !== undefined) {
     const info = isComplete ? await login.userInfo().catch((error) => ignore(USER_INFO, error)) : userInfo;
     const sources = [
@@ -74,13 +76,18 @@ export async function loginPrincipal(
   }
 
   try {
-    const principal = tokenPrincipal(issuer, { ...client, ...userInfo, ...claims }, groups);
+    const principal = tokenPrincipal(issuer, { ...client, ...userInfo, ...claims }, groups?.first);
     // Most providers omit an empty list, so this is no reason to reject the login.
     if (groupsClaimName !== undefined && !groups)
       logger.warn(
         { principal: principalText(principal), configKey },
         'The provider sent no groups for a console login',
       );
+    if (!groups?.later.length) return principal;
+    const denyOnly = groups.later.map((name) => denyOnlyGroup(`${typeAt(GROUP, issuer.name)}:${name}`));
+    const all = [...(principal.groups ?? []), ...denyOnly];
+    if (fitsInSession(principalText(principal), all)) return { ...principal, groups: all };
+    ignore('all but the first', new Error('the groups do not fit into a session; filter them at the issuer'));
     return principal;
   } catch (error) {
     return rejectAs('ID token', error);
@@ -93,29 +100,36 @@ interface GroupSource {
   readonly verify?: () => Promise<unknown>;
 }
 
+interface LoginGroups {
+  /** The groups of the first source that has the claim. */
+  readonly first: readonly string[];
+  /** The groups that only later sources have. */
+  readonly later: readonly string[];
+}
+
 /**
- * Returns undefined if no source has the claim. An unusable source fails the login only if the earlier ones leave the
- * groups open, because a provider may filter the groups of the ID token alone, or sign access tokens with other keys.
+ * Returns undefined if no source has the claim. Only an unusable first source fails the login, because a provider may
+ * filter the groups of the ID token alone, or sign access tokens with other keys.
  */
 async function groupsOfAll(
   sources: readonly GroupSource[],
   claimName: string,
   ignore: (source: string, error: unknown) => void,
-): Promise<string[] | undefined> {
-  let groups: string[] | undefined;
+): Promise<LoginGroups | undefined> {
+  let first: string[] | undefined;
+  let all: string[] = [];
   for (const { name, claims, verify } of sources) {
     if (!claims || !mentionsGroups(claims, claimName)) continue;
-    let isVerified = false;
     try {
       await verify?.();
-      isVerified = true;
-      groups = groupsIn(claims, claimName, groups);
+      all = groupsIn(claims, claimName, all);
+      first ??= all;
     } catch (error) {
-      if (!groups || (isVerified && groups.length === 0)) rejectAs(name, error);
+      if (!first) rejectAs(name, error);
       ignore(name, error);
     }
   }
-  return groups;
+  return first && { first, later: all.filter((group) => !first.includes(group)) };
 }
 
 /** A `KafkaError` means that the issuer's keys are unavailable, which is no fault of the token. */

@@ -14,6 +14,9 @@ export const SESSIONS_MAX = 2_000;
 /** Enough for the 200 groups that Microsoft Entra ID puts into a token at most. */
 const IDENTITY_CHARS_MAX = 16_384;
 
+export const fitsInSession = (principal: string, groups: readonly string[]): boolean =>
+  [principal, ...groups].join().length <= IDENTITY_CHARS_MAX;
+
 export function alterConsoleSessions(
   image: MetadataImage,
   { added, removed, isAdministrator }: RequestOf<typeof AlterConsoleSessions>,
@@ -22,7 +25,7 @@ export function alterConsoleSessions(
   if (removed !== null && image.consoleSessions.has(removed))
     draft.push({ type: 'RemoveConsoleSession', username: removed });
   if (added && !image.consoleSessions.has(added.username)) {
-    if ([added.principal, ...added.groups].join().length > IDENTITY_CHARS_MAX)
+    if (!fitsInSession(added.principal, added.groups))
       throw new KafkaError(
         'POLICY_VIOLATION',
         `the user's name and groups exceed ${IDENTITY_CHARS_MAX} characters; have the issuer send only the groups that ACLs name`,
