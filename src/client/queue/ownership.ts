@@ -60,7 +60,7 @@ function problemOf(queue: string, role: TopicRole): string {
   const topic = queueTopicNames(queue)[role];
   const adopt = `odradek queues adopt ${queue}`;
   if (role === 'normal')
-    return `the topic ${topic} was not created as a queue, so it keeps finished jobs, and its retention may delete unfinished ones; if it holds only jobs, run "${adopt}"`;
+    return `the topic ${topic} was not created as a queue, so it keeps finished jobs, its retention may delete unfinished ones, and BullMQ workers do not run its records; if it holds only jobs, run "${adopt}"`;
   const mark = (config: string) =>
     `; if it is the queue's, run "odradek topics alter ${topic} --config ${config}"`;
   const remedies: Partial<Record<TopicRole, string>> = {

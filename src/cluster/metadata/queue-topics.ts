@@ -71,6 +71,13 @@ function owns(image: MetadataImage, queue: string, name: string): boolean {
   return found !== undefined && queueOf(image, found) === queue;
 }
 
-/** True if a topic has the name of a queue that has only a status topic, as BullMQ creates it beside an existing topic. */
+/**
+ * True if an ordinary topic has the name of a queue that has a status topic, but was never configured. BullMQ leaves
+ * this state, and neither writes nor reads that topic, so it does not show whether the topic's records are jobs.
+ */
 export const awaitsAdoption = (image: MetadataImage, name: string): boolean =>
   owns(image, name, name + STATUS_SUFFIX) && !isQueue(image, name);
+
+/** True if such a topic has received a tracked job. Adding one creates the dead-letter topic, which BullMQ does not. */
+export const awaitsAdoptionWithJobs = (image: MetadataImage, name: string): boolean =>
+  awaitsAdoption(image, name) && owns(image, name, `dlq.${name}`);

@@ -1,6 +1,7 @@
 /** Warns, in the log and in a metric, before a topic's retention deletes records that a share group has not finished. */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { awaitsAdoption } from '../../cluster/metadata/queue-topics.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { lagOf } from '../../cluster/metadata/share-ranges.ts';
@@ -39,7 +40,8 @@ export class RetentionWarnings {
   /** The result of the last complete assessment, by topic id and group. */
   #risks = new Map<string, Risk>();
   readonly #unadopted = new WeakSet<PartitionLog>();
-  readonly #unread = new WeakSet<PartitionLog>();
+  /** Whether the records expired according to the last warning of `warnUnread`. A change repeats that warning. */
+  readonly #unread = new WeakMap<PartitionLog, boolean>();
   #isStopped = false;
   #isAssessing = false;
 
@@ -74,14 +76,18 @@ export class RetentionWarnings {
     );
   }
 
-  /** Warns once per log that retention keeps records as jobs, although the workers of their queue do not read them. */
-  warnUnread(log: PartitionLog, { name }: TopicImage): void {
-    if (this.#unread.has(log) || log.logStartOffset === log.logEndOffset) return;
-    if (log.retention.neededOffset === undefined) return;
-    this.#unread.add(log);
+  /** Warns once per log that BullMQ's workers do not run the records of a topic with the name of their queue. */
+  warnUnread(log: PartitionLog, { name, config }: TopicImage): void {
+    if (log.logStartOffset === log.logEndOffset) return;
+    const { retentionMs, retentionBytes } = config;
+    const expires = (retentionMs >= 0 || retentionBytes >= 0) && log.retention.neededOffset === undefined;
+    if (this.#unread.get(log) === expires) return;
+    this.#unread.set(log, expires);
     this.#options.logger.warn(
-      { topic: name, partition: log.partition },
-      'A topic has the name of a queue, so its records do not expire, but BullMQ workers do not run them; run "odradek queues adopt" if they are jobs, or else set retention.ms on the topic',
+      { topic: name, partition: log.partition, retentionMs, retentionBytes },
+      expires
+        ? 'A topic has the name of a queue but was not created as one, so BullMQ workers do not run its records, and its retention deletes them; if it holds only jobs, run "odradek queues adopt"'
+        : 'A topic has the name of a queue but was not created as one, so BullMQ workers do not run its records; unfinished records do not expire; if it holds only jobs, run "odradek queues adopt", or else set its retention.ms',
     );
   }
 
@@ -131,14 +137,16 @@ export class RetentionWarnings {
   }
 
   #warn(): void {
-    const { clock, logger } = this.#options;
+    const { clock, logger, image } = this.#options;
     for (const risk of this.#risks.values()) {
       const { warnAtMs, ...fields } = risk;
       if (clock.monotonicMs() < warnAtMs) continue;
       risk.warnAtMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
       logger.warn(
         fields,
-        "Retention will delete records that a share group has not finished; add workers, or raise the topic's retention.ms and retention.bytes",
+        risk.group === risk.topic && awaitsAdoption(image(), risk.topic)
+          ? 'Retention will delete records of a topic with the name of a queue, which BullMQ workers do not run; if it holds only jobs, run "odradek queues adopt", or else set its retention.ms'
+          : "Retention will delete records that a share group has not finished; add workers, or raise the topic's retention.ms and retention.bytes",
       );
     }
   }

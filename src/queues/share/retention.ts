@@ -104,7 +104,11 @@ export class ShareRetention {
       else if (isQueue(image, topic.name)) {
         groups.add(topic.name);
         this.#warnings.warnUnadopted(log, topic);
-      } else if (awaitsAdoption(image, topic.name)) this.#warnings.warnUnread(log, topic);
+      } else if (awaitsAdoption(image, topic.name)) {
+        // Its records may be jobs. An operator silences the alert for an unrelated topic by setting its retention.
+        if (!topic.configs.has('retention.ms')) groups.add(topic.name);
+        this.#warnings.warnUnread(log, topic);
+      }
       return groups.size === 0 && !topic.config.holdsDeadLetters ? [] : [{ log, topic, groups: [...groups] }];
     });
   }

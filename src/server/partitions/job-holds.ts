@@ -6,7 +6,7 @@
 
 import { limitsRetention, type TopicPolicy } from '../../cluster/controller/topics/topic-policy.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { awaitsAdoption, isQueue, queueOf } from '../../cluster/metadata/queue-topics.ts';
+import { awaitsAdoptionWithJobs, isQueue, queueOf } from '../../cluster/metadata/queue-topics.ts';
 import { topicConfigOf } from '../../cluster/metadata/topic-config.ts';
 import { finishedOffset } from '../../queues/share/retention.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
@@ -21,9 +21,10 @@ export function unfinishedJobsOffset(
   if (!topic || topic.config.queueGroup !== undefined) return undefined;
   const { name } = topic;
   const owner = /\.(high|low)$/.test(name) ? queueOf(image, topic) : undefined;
-  // BullMQ's workers run such records only after an adoption. A topic that others read is probably unrelated, and
-  // nothing would ever end its hold.
-  const isMain = isQueue(image, name) || (awaitsAdoption(image, name) && !hasOtherReaders(image, topic));
+  // A queue's name alone is no reason for a hold, because nothing would ever end that of an unrelated topic. A topic
+  // that others read is probably unrelated too.
+  const isMain =
+    isQueue(image, name) || (awaitsAdoptionWithJobs(image, name) && !hasOtherReaders(image, topic));
   const queue = isMain ? name : owner;
   if (queue === undefined || hasChosenLimit(image, topic) || limitsRetention(policy, name)) return undefined;
   return Math.max(0, finishedOffset(image, log, [queue]));

@@ -191,12 +191,35 @@ test('the default retention of an auto-created topic deletes only finished jobs'
   );
 });
 
-test('an auto-created topic keeps its jobs for a BullMQ queue, unless another group reads it', async () => {
+test('a topic that only has the name of a BullMQ queue expires, after warnings', async () => {
+  const { world, startOffsetAfter } = await withAutoCreatedTopic({}, true);
+  const warnings = () => world.log.filter(({ message }) => message.includes('queues adopt'));
+  expect(await startOffsetAfter(20_000)).toBe(0);
+  expect(warnings()).toMatchObject([
+    { message: expect.stringContaining('its retention deletes them'), fields: { topic: 'jobs' } },
+    { message: expect.stringContaining('Retention will delete'), fields: { group: 'jobs', topic: 'jobs' } },
+  ]);
+  expect(await startOffsetAfter(70_000)).toBe(20);
+});
+
+test('its own retention.ms marks such a topic as unrelated, which ends the repeated warning', async () => {
   const { client, world, run, startOffsetAfter } = await withAutoCreatedTopic({}, true);
-  expect(await startOffsetAfter(90_000)).toBe(0);
-  expect(world.log.filter(({ message }) => message.includes('queues adopt'))).toHaveLength(1);
+  await run(client.admin().alterConfigs({ topic: 'jobs' }, { 'retention.ms': 60_000 }));
+  expect(await startOffsetAfter(90_000)).toBe(20);
+  expect(world.log.filter(({ message }) => message.startsWith('Retention will delete'))).toEqual([]);
+});
+
+test('an auto-created topic keeps a tracked job before the first worker, unless another group reads it', async () => {
+  const { client, queue, cluster, world, run, wait } = await withAutoCreatedTopic({}, true);
+  await run(queue.add(20, { jobId: 'a' }));
+  const logs = [...(cluster.member(1).node?.logs.all() ?? [])];
+  const log = logs.find(({ logEndOffset }) => logEndOffset >= 20);
+  await wait(90_000);
+  expect(log).toMatchObject({ logStartOffset: 0, logEndOffset: 21 });
+  expect(world.log.filter(({ message }) => message.includes('records do not expire'))).toHaveLength(1);
   await run(client.admin().alterOffsets('readers', [{ topic: 'jobs', partition: 0, offset: 1 }]));
-  expect(await startOffsetAfter(10_000)).toBe(20);
+  await wait(10_000);
+  expect(log?.logStartOffset).toBeGreaterThanOrEqual(20);
 });
 
 test("an auto-created topic does not keep jobs beyond the topic policy's retention", async () => {
