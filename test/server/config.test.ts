@@ -311,6 +311,16 @@ test('each error is reported with its location and a suggestion', () => {
   ]);
 });
 
+test('a duration that is out of range is reported with units', () => {
+  const set = ['security.issuers.staff.iatBackdateMs=11m', 'limits.brokerHeartbeatMs=5'];
+  expect(complaints({ set })).toEqual(
+    expect.arrayContaining([
+      expect.stringMatching(/from 0 to 600000, not 11m \(660000\); did you mean 10m \(600000\)\?$/),
+      expect.stringMatching(/from 10 to 60000, not 5; did you mean 10\?$/),
+    ]),
+  );
+});
+
 test('a missing key is reported with every way to set it', () => {
   expect(complaints({})).toEqual([
     expect.stringContaining(

@@ -3,7 +3,7 @@ import { nearest } from '../../platform/text/nearest.ts';
 import { HIDDEN, keyWithoutValue, mayHoldPassword, withoutPasswords } from '../../platform/text/passwords.ts';
 import { configSchema, type NodeConfig, type NodeConfigInput } from './config.ts';
 import { type ConfigKey, configKey, keysIn, nearestKey } from './config-keys.ts';
-import { unitsOf } from './config-values.ts';
+import { unitsOf, withUnit } from './config-values.ts';
 
 /** The configuration is invalid. The message has one line per invalid key, with the expected value. */
 export class ConfigError extends Error {
@@ -118,7 +118,8 @@ function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): st
   const { name, type, expects } = key;
   const text = shownValue(key, value);
   const isHidden = text === undefined;
-  const shown = text ?? 'the given value';
+  const isNumber = type === 'integer' && typeof value === 'number' && !isHidden;
+  const shown = isNumber ? shownNumber(key, value) : (text ?? 'the given value');
   const nearby = nearestValue(key, value);
   const rest = nearby === undefined ? '' : `; did you mean ${nearby}?`;
   if (type === 'text' || type === 'list') {
@@ -132,9 +133,16 @@ function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): st
   return `${name} must be ${expects}, not ${shown}${rest}${hint}`;
 }
 
+/** Shows a duration or size with its unit too, as in `11m (660000)`, because the check sees only the parsed number. */
+function shownNumber(key: ConfigKey, value: number): string {
+  const short = withUnit(key, value)?.replace(' ', '');
+  return short ? `${short} (${value})` : String(value);
+}
+
 /** Returns the valid value closest to an invalid config value, or undefined if there is nothing to suggest. */
-function nearestValue({ type, choices, min, max }: ConfigKey, value: unknown): string | undefined {
-  if (type === 'integer')
-    return typeof value === 'number' ? String(Math.min(Math.max(Math.round(value), min), max)) : undefined;
+function nearestValue(key: ConfigKey, value: unknown): string | undefined {
+  const { type, choices, min, max } = key;
+  if (type === 'integer' && typeof value === 'number')
+    return shownNumber(key, Math.min(Math.max(Math.round(value), min), max));
   return type === 'choice' ? nearest(String(value), choices) : undefined;
 }
