@@ -100,6 +100,7 @@ export async function runApply(options: Options): Promise<void> {
   }
   const lacks = [database ?? [], ...ofSinks.map(({ text, isProblem }) => (isProblem ? text : []))].flat();
   if (json) sayJson({ ...header, steps, problems, notes, sql, databaseProblem: lacks.join('\n') || null });
+  if (check && lacks.length > 0) print('The check failed, because a database is not ready.');
   if (check && (differs || lacks.length > 0)) process.exitCode = EXIT_DRIFT;
 }
 

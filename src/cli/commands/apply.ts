@@ -11,7 +11,8 @@ export function applyCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
       appFile(command)
         .option('check', {
           type: 'boolean',
-          describe: 'Only show the plan, and exit with status 3 if anything differs from the declaration',
+          describe:
+            'Only show the plan; exit with status 3 if the cluster differs or a database is not ready',
         })
         .option('sql', {
           type: 'boolean',

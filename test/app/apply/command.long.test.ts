@@ -47,7 +47,9 @@ test.skipIf(!hasPostgres)(
     expect(await apply('--issuer', 'users', '--credentials', credentials)).toMatchObject(
       printed(0, /Applied mail.*CREATE TABLE/s),
     );
-    expect(await apply('--check')).toMatchObject(printed(3, /cluster matches.*database is not ready/s));
+    expect(await apply('--check')).toMatchObject(
+      printed(3, /cluster matches.*database is not ready.*The check failed/s),
+    );
     const { stdout: sql } = await apply('--sql');
     await Promise.all([postgres.sql(sql), postgres.sql(sql)]);
     const checked = await apply('--check', '--json');
