@@ -1,5 +1,5 @@
 /**
- * `make bench ONLY=backlog [PARTS=memory,failover,small,large] [APIS=jobId,BullMQ] [SCALE=1]`: measures what a backlog
+ * `make bench ONLY=backlog [PARTS=memory,ids,failover,small,large] [APIS=jobId,BullMQ] [SCALE=1]`: measures what a backlog
  * of waiting jobs costs. `SCALE` multiplies the numbers of jobs. The part `memory` runs beside Valkey, and requires
  * micromamba. The parts `small` and `large` give the node the heap of a 1 GiB container, and need 25 GB of disk.
  */
@@ -118,6 +118,22 @@ const PARTS: Readonly<Record<string, () => Promise<void>>> = {
     for (const api of apis) await withNodes(api, 1, (system) => hold(api, system, sized(1e6), SMALL_BYTES));
     await using valkey = await startBullMq(1);
     await hold(valkey.name, valkey, sized(1e6), SMALL_BYTES);
+  },
+  /** Random ids spread the writes over all pages of the job store's trees. */
+  async ids() {
+    const [warmUp, jobs] = [sized(40_000), sized(120_000)];
+    for (const api of apis)
+      for (const order of ['ascending', 'random'])
+        await withNodes(api, 1, async (system) => {
+          const add = (count: number) => system.run('backlog', count, 200, Number(order === 'random'));
+          await add(warmUp);
+          const before = cpuSeconds(system.cluster);
+          await add(jobs);
+          report(`${api}: ${jobs} jobs with ${order} ids`, {
+            'server CPU per job, µs': (1e6 * (cpuSeconds(system.cluster) - before)) / jobs,
+            'peak resident MB': megabytes(system, 'VmHWM'),
+          });
+        });
   },
   async failover() {
     for (const api of apis)

@@ -2,7 +2,7 @@
  * The client process of one queue system. It runs the workloads that its parent requests, through the
  * system's adapter in this directory, and stays alive between them so that its code stays warm.
  */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -106,14 +106,15 @@ const WORKLOADS = {
   },
 
   /** Adds jobs that the server tracks by id, from two callers. */
-  async backlog(jobs, bytes) {
+  async backlog(jobs, bytes, hasRandomIds) {
+    const nextId = hasRandomIds ? randomUUID : () => `job-${ids++}`;
     const text = randomBytes(bytes).toString('base64').slice(0, bytes - 2);
     let left = jobs;
     const call = async () => {
       while (left > 0) {
         const length = Math.min(left, CHUNK, Math.ceil(2 ** 20 / bytes));
         left -= length;
-        await queue.addTracked(Array.from({ length }, () => ({ value: text, jobId: `job-${ids++}` })));
+        await queue.addTracked(Array.from({ length }, () => ({ value: text, jobId: nextId() })));
       }
     };
     await Promise.all([call(), call()]);
