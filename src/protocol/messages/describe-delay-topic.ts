@@ -1,5 +1,6 @@
 import { api } from '../api.ts';
 import { int64, string, struct } from '../schema.ts';
+import { countedEndOffset } from './list-jobs.ts';
 
 /** Counts the jobs and schedules in a delay topic. The topic's leader serves it. */
 export const DescribeDelayTopic = api({
@@ -15,5 +16,6 @@ export const DescribeDelayTopic = api({
     schedules: int64(),
     /** The number of due jobs and schedules that cannot be written to their target. */
     blocked: int64(),
+    endOffset: countedEndOffset(),
   }),
 });

@@ -1,6 +1,7 @@
 import { api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { int32, int64, string, struct } from '../schema.ts';
+import { countedEndOffset } from './list-jobs.ts';
 import { exceededLimit } from './worker-limits.ts';
 
 /** A rate is -1 if the leader is too new or too old to know it. */
@@ -27,5 +28,6 @@ export const DescribeSharePartition = api({
     completedPerMinute: rate(),
     failedPerMinute: rate(),
     exceededLimit: exceededLimit(),
+    endOffset: countedEndOffset(),
   }),
 });

@@ -17,6 +17,17 @@ export const JOB_STATES = [
 /** The number of jobs on one page. */
 export const JOBS_LISTED_MAX = 1_000;
 
+export interface PartitionEnd {
+  readonly topic: string;
+  readonly partition: number;
+  readonly endOffset: number;
+}
+
+const partitionEnds = () => array(struct({ topic: string(), partition: int32(), endOffset: int64() }));
+
+/** The offset below which a leader has counted the records of a partition, or -1 if the leader is too old to report it. */
+export const countedEndOffset = () => int64().default(-1).sinceProtocol(26, { ignorable: true });
+
 /** Counts the jobs of a status topic. The topic's leader serves it. */
 export const DescribeJobs = api({
   key: 10130,
@@ -25,11 +36,15 @@ export const DescribeJobs = api({
   minVersion: 0,
   maxVersion: 0,
   access: [{ operation: 'describe', on: 'topic', named: 'topic' }],
-  request: struct({ topic: string() }),
+  request: struct({
+    topic: string(),
+    /** Where the caller's counts of the queue's partitions have ended. See `missed`. */
+    counted: partitionEnds().optional().sinceProtocol(26, { ignorable: true }),
+  }),
   response: struct({
     /** The number of jobs in each of `JOB_STATES`. */
     counts: array(int64()),
-    /** The number of waiting jobs whose ticket is not issued or not written, so that no partition counts them. */
+    /** The number of waiting jobs that have no ticket, so that no partition counts them. */
     held: int64(),
     /** The part of `counts` that is claimable jobs. `held` includes the waiting ones. */
     claimable: array(int64()).optional().sinceProtocol(FEATURE_LEVEL.claimableJobs, { ignorable: true }),
@@ -49,6 +64,16 @@ export const DescribeJobs = api({
       .nullable()
       .optional()
       .sinceProtocol(FEATURE_LEVEL.allJobs, { ignorable: true }),
+    /** The jobs of this queue whose tickets are not written yet, or were recently written at or beyond `counted`. */
+    missed: struct({
+      waiting: int64(),
+      delayed: int64(),
+      /** The offset after the last ticket in each partition that the owner has recently written to. */
+      written: partitionEnds(),
+    })
+      .nullable()
+      .optional()
+      .sinceProtocol(26, { ignorable: true }),
   }),
 });
 

@@ -3,11 +3,13 @@
  * leader epoch, or until its store is closed.
  */
 
+import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { isolate } from '../../platform/isolation.ts';
 import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { Deadlines } from '../../platform/time/deadlines.ts';
 import { mayStartDelay } from '../../platform/time/job-time.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { PartitionEnd } from '../../protocol/messages/list-jobs.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
@@ -42,7 +44,7 @@ const EXPIRED_MAX = 1_000;
 const SLICE_PAUSE_MS = 20;
 /** A request continues in a later turn after this long. Until V8 has optimized the code, 1,000 adds cost over 200 ms. */
 const TURN_MS = 50;
-/** The time for which a count waits for unsent tickets. A client gives up on the count after 2 s. */
+/** The time for which a count waits for the writes in flight. A client gives up on the count after 2 s. */
 const COUNT_WAIT_MS = 500;
 
 export interface UpdatedJobs {
@@ -189,10 +191,26 @@ export class QueueOwner {
     return updated;
   }
 
-  /** Returns the number of waiting jobs whose tickets are still not in this queue's topics after a short wait. */
-  countUnsent(): Promise<number> {
+  /** Waits briefly until the offsets of the tickets in flight are known. */
+  untilWritesSettled(): Promise<void> {
+    return this.#relay.writes.untilSettled(COUNT_WAIT_MS);
+  }
+
+  /** Returns the field `missed` of `DescribeJobs`. */
+  countMissed(counted: readonly PartitionEnd[]) {
     const { queue } = this.#jobs;
-    return this.#relay.countUnsent([`${queue}.high`, queue, `${queue}.low`], COUNT_WAIT_MS);
+    const { writes } = this.#relay;
+    const image = this.#host.image();
+    const topicsOf = (...suffixes: string[]) =>
+      suffixes.flatMap((each) => image.topicByName(queue + each) ?? []);
+    const countIn = (topics: readonly TopicImage[]) =>
+      topics.reduce((sum, topic) => sum + writes.countMissed(topic, counted), 0);
+    const [queues, delays] = [topicsOf('.high', '', '.low'), topicsOf('.delayed')];
+    return {
+      waiting: countIn(queues),
+      delayed: countIn(delays),
+      written: [...queues, ...delays].flatMap((topic) => writes.endsOf(topic)),
+    };
   }
 
   /** Call it after each change of the metadata. */
@@ -208,6 +226,7 @@ export class QueueOwner {
     this.catchUp.start();
     if (!this.writer.isWritable || log.highWatermark < this.#tickOffset) this.#jobs.claimable.onOutage();
     this.#tickOffset = log.logEndOffset;
+    this.#relay.writes.expire();
     this.#runSlice();
   }
 

@@ -33,6 +33,7 @@ import { StoreClosedError } from '../../storage/trees/page-file.ts';
 import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
+import { TicketWrites } from './ticket-writes.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 
@@ -106,6 +107,7 @@ interface PartitionWrite<Item> {
 }
 
 export class Relay {
+  readonly writes: TicketWrites;
   readonly #host: RelayHost;
   readonly #source: RelaySource;
   readonly #waiters = new Set<() => void>();
@@ -126,6 +128,7 @@ export class Relay {
   #haveLettersFailed = false;
 
   constructor(host: RelayHost, source: RelaySource, letters: LetterSink) {
+    this.writes = new TicketWrites(host, source.store);
     this.#letters = letters;
     this.#host = host;
     this.#source = source;
@@ -160,22 +163,6 @@ export class Relay {
       () => (tokens ? !tokens.some(isUnsent) : [...store.indexes.unsent.groups()].every(isEmpty)),
       timeoutMs,
     );
-  }
-
-  /**
-   * Waits for the tickets so far to reach these topics, and returns the number that have not after the timeout. Without
-   * the wait, a ticket in flight could be counted both here and in its partition.
-   */
-  async countUnsent(topics: readonly string[], timeoutMs: number): Promise<number> {
-    const order = this.#durableOrder;
-    const { unsent } = this.#source.store.indexes;
-    const countFor = (topic: string): number => {
-      const [first] = this.#ticketsFor(topic, order);
-      return first ? unsent.rank([topic, order, END]) - unsent.rank([topic, first.order]) : 0;
-    };
-    if (await this.#until(() => topics.every((topic) => countFor(topic) === 0), timeoutMs)) return 0;
-    if (this.#isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    return topics.reduce((sum, topic) => sum + countFor(topic), 0);
   }
 
   /** Resolves with true once the outcome of the writes in flight has been reported, or with false after the timeout. */
@@ -449,7 +436,15 @@ export class Relay {
     try {
       for (let start = 0; start < tickets.length && !this.#isClosed; ) {
         const { bytes, end } = this.#pack(records, topic, start, start < singlyUntil ? start + 1 : undefined);
-        const produced = await this.#host.leaders.produce(topic.id, partition, bytes);
+        const batch = tickets.slice(start, end);
+        const write = this.#host.leaders.produce(topic.id, partition, bytes);
+        this.writes.onSent(write, batch);
+        let produced: Awaited<typeof write>;
+        try {
+          produced = await write;
+        } finally {
+          this.writes.onSettled(write);
+        }
         const { errorCode, errorMessage } =
           produced.skippedRecords?.find((each) => each.errorCode) ?? produced;
         if (this.#isClosed) break;
@@ -459,10 +454,10 @@ export class Relay {
           singlyUntil = end;
           continue;
         }
-        const batch = tickets.slice(start, end);
-        if (errorCode === ERROR_CODE.NONE)
+        if (errorCode === ERROR_CODE.NONE) {
+          this.writes.onWritten(topic, partition, produced.baseOffset, batch);
           this.#source.onWritten(batch, isQueue ? partition : -1, isQueue ? produced.baseOffset : -1);
-        else this.#source.onRejected(batch[0] as Ticket, errorFor(errorCode, errorMessage).message);
+        } else this.#source.onRejected(batch[0] as Ticket, errorFor(errorCode, errorMessage).message);
         start = end;
       }
       return true;

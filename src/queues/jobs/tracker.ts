@@ -35,6 +35,12 @@ interface JobTrackerOptions extends Omit<JobPorts, 'meter'>, ReplicaOptions {
   readonly meter?: Meter | undefined;
 }
 
+export type ReadJobs<T> = (
+  table: JobTable,
+  claims: ClaimService,
+  owner: Pick<QueueOwner, 'countMissed'>,
+) => T;
+
 export class JobTracker {
   readonly stores: StatusReplicas;
   readonly #host: JobHost & ReplicaOptions;
@@ -136,19 +142,19 @@ export class JobTracker {
   }
 
   /** Reads the settled jobs, and returns the result once what it shows is durable. @throws KafkaError like `settled` */
-  async read<T>(topicId: string, read: (table: JobTable, claims: ClaimService) => T): Promise<T> {
-    const { catchUp, replica, claims, writer } = await this.#ownerOf(topicId);
+  async read<T>(topicId: string, read: ReadJobs<T>): Promise<T> {
+    const owner = await this.#ownerOf(topicId);
+    const { catchUp, replica, claims, writer } = owner;
     await this.isolated(topicId, () => catchUp.settle());
-    const result = this.isolated(topicId, () => read(replica.jobs.tracked, claims));
+    const result = this.isolated(topicId, () => read(replica.jobs.tracked, claims, owner));
     replica.quietly(() => replica.maintain());
     await writer.untilDurable();
     return result;
   }
 
-  /** See `QueueOwner.countUnsent`. Call it after `read`. @throws KafkaError if this node does not lead the topic */
-  async countUnsent(topicId: string): Promise<number> {
-    const owner = await this.#ownerOf(topicId);
-    return await this.isolated(topicId, () => owner.countUnsent());
+  /** See `QueueOwner.untilWritesSettled`. @throws KafkaError if this node does not lead the topic */
+  async untilWritesSettled(topicId: string): Promise<void> {
+    await (await this.#ownerOf(topicId)).untilWritesSettled();
   }
 
   /** Returns the claimable jobs of a status topic. @throws KafkaError if this node does not lead the topic */

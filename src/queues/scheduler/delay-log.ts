@@ -79,6 +79,11 @@ export class DelayLog {
     return this.#log.logEndOffset;
   }
 
+  /** The index reflects the records below this offset. */
+  get indexedOffset(): number {
+    return this.#follower.nextOffset;
+  }
+
   /** True if the log has records that the index lacks. */
   get isBehind(): boolean {
     return this.#follower.nextOffset < this.endOffset;

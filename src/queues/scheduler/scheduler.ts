@@ -61,6 +61,8 @@ export interface DelayStats {
   readonly blocked: number;
   /** The due time of the next job or tick that is not blocked, or -1. */
   readonly nextDueMs: number;
+  /** The counts cover the records below this offset. */
+  readonly endOffset: number;
 }
 
 interface PageOptions {
@@ -159,6 +161,7 @@ export class Scheduler {
       schedules: schedule.size,
       blocked: job.blocked + schedule.blocked,
       nextDueMs: Number.isFinite(dueMs) ? dueMs : -1,
+      endOffset: log.indexedOffset,
     };
   }
 

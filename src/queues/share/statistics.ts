@@ -18,6 +18,8 @@ const COUNTED_RANGES_MAX = 16;
 /** The unfinished records of one group in one partition. */
 export interface ShareStatistics {
   readonly startOffset: number;
+  /** The counts cover the records below this offset. */
+  readonly endOffset: number;
   /** The sum of `waiting`, `running` and `retrying`. */
   readonly lag: number;
   /** Records that wait for a member or for their key. */
@@ -71,7 +73,15 @@ export async function statisticsOf(
     waiting += await countUnread(unreadOffset, endOffset);
   for (const [from, to] of unread) waiting -= to - from - (await countUnread(from, to));
   const lag = waiting + running + retrying;
-  return { startOffset, lag, waiting, running, retrying, oldestTimestamp: oldestTimestamp ?? -1 };
+  return {
+    startOffset,
+    endOffset: Math.max(endOffset, unreadOffset),
+    lag,
+    waiting,
+    running,
+    retrying,
+    oldestTimestamp: oldestTimestamp ?? -1,
+  };
 }
 
 /** Reports the gauges of each group and topic. Unread records are counted by their offsets, to spare the disk. */

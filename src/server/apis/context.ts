@@ -71,7 +71,7 @@ export interface BrokerContext {
   readonly deadLetters: DeadLetterIndexes;
   readonly jobs: Pick<
     JobTracker,
-    'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'countUnsent' | 'isolated'
+    'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'untilWritesSettled' | 'isolated'
   >;
   readonly flows: {
     /** Whether a job for a queue that its caller may not write is rejected, or only reported to the bounded `logger`. */

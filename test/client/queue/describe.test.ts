@@ -1,8 +1,13 @@
 /** What an operator learns about a queue and its jobs, on the simulated cluster. */
 
-import { expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { NO_BACKOFF, range, simulatedQueue } from './simulated-queue.ts';
+import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
+import { JobTracker } from '../../../src/queues/jobs/tracker.ts';
+import { ShareService } from '../../../src/queues/share/service.ts';
+import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
+
+afterEach(() => void vi.restoreAllMocks());
 
 test('the completions and failed attempts of the last minute are counted', async () => {
   const { queue, add, work, run, wait, until } = await simulatedQueue(1, { partitions: 2 });
@@ -105,4 +110,79 @@ test('tracked jobs count while their topic rejects writes', async () => {
   await wait(40_000);
   await run(queue.addMany(range(25).map((value) => ({ value, jobId: `job-${value}` }))));
   expect(await run(queue.describe())).toMatchObject({ waiting: 26, uncounted: [] });
+});
+
+describe('tracked jobs whose tickets are being written', () => {
+  /** The owner's writes take `beforeMs` to arrive, and their responses `afterMs`. */
+  async function withSlowWrites(beforeMs: number, afterMs: number) {
+    const sim = await simulatedQueue(3, { partitions: 2 });
+    await sim.run(sim.queue.add('first', { jobId: 'first' }));
+    await sim.run(sim.queue.add('later', { jobId: 'later', delayMs: 3_600_000 }));
+    await sim.wait(500);
+    const { produce } = LeaderClient.prototype;
+    vi.spyOn(LeaderClient.prototype, 'produce').mockImplementation(async function (
+      this: LeaderClient,
+      ...args
+    ) {
+      await sim.sleep(beforeMs);
+      const response = await produce.apply(this, args);
+      await sim.sleep(afterMs);
+      return response;
+    });
+    const addTracked = (name: string, count: number, delayMs = 0) =>
+      sim.queue.addMany(range(count).map((value) => ({ value, jobId: `${name}-${value}`, delayMs })));
+    return { ...sim, addTracked };
+  }
+
+  function delayPartitionCounts(sleep: (ms: number) => Promise<void>, ms: number) {
+    const { stats } = ShareService.prototype;
+    vi.spyOn(ShareService.prototype, 'stats').mockImplementation(async function (
+      this: ShareService,
+      ...args
+    ) {
+      await sleep(ms);
+      return await stats.apply(this, args);
+    });
+  }
+
+  function delayOwnerCounts(sleep: (ms: number) => Promise<void>, ms: number) {
+    const { read } = JobTracker.prototype;
+    vi.spyOn(JobTracker.prototype, 'read').mockImplementation(async function (this: JobTracker, ...args) {
+      await sleep(ms);
+      return await read.apply(this, args);
+    });
+  }
+
+  test.each([
+    ['the partitions are counted last', delayPartitionCounts],
+    ['the owner counts last', delayOwnerCounts],
+  ])('count once if %s', async (_, delay) => {
+    const { queue, run, sleep, addTracked } = await withSlowWrites(100, 0);
+    delay(sleep, 300);
+    await run(Promise.all([addTracked('now', 25), addTracked('later', 7, 3_600_000)]));
+    expect(await run(queue.describe())).toMatchObject({ waiting: 26, delayed: 8, uncounted: [] });
+  });
+
+  test('count once while a large backlog is written', async () => {
+    const { queue, run, addTracked } = await withSlowWrites(0, 300);
+    await run(addTracked('job', 1_900));
+    for (const _ of range(3))
+      expect(await run(queue.describe())).toMatchObject({ waiting: 1_901, uncounted: [] });
+  });
+
+  test('count as delayed before they reach the delay topic', async () => {
+    const { queue, run, addTracked } = await withSlowWrites(5_000, 0);
+    await run(addTracked('job', 25, 3_600_000));
+    expect(await run(queue.describe())).toMatchObject({ waiting: 1, delayed: 26, uncounted: [] });
+  });
+
+  test('count if they start before the owner learns their position', async () => {
+    const { queue, run, work, until, sleep, addTracked } = await withSlowWrites(100, 3_000);
+    const { started } = work(never, { concurrency: 10 });
+    await until(() => started.length === 1);
+    delayOwnerCounts(sleep, 300);
+    await run(addTracked('job', 1));
+    const { waiting, running } = await run(queue.describe());
+    expect([started.length, waiting + running]).toEqual([2, 2]);
+  });
 });

@@ -34,10 +34,10 @@ async function withQueues(count: number, ...options: Parameters<typeof simulated
 
 describe('describeQueues', () => {
   test('shares its requests among all queues', async () => {
-    const { admin, run, expected } = await withQueues(48, 3);
+    const { admin, run, expected } = await withQueues(12, 3);
     const sent = vi.spyOn(NodeLinks.prototype, 'send');
     expect(await run(admin.describeQueues())).toMatchObject(expected);
-    expect(sent.mock.calls.length).toBeLessThanOrEqual(18);
+    expect(sent.mock.calls.length).toBeLessThanOrEqual(12);
   });
 
   test.each([22, 23])('keeps the queues apart with protocol version %i', async (catalogueVersion) => {

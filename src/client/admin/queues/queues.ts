@@ -1,9 +1,10 @@
 /** Lists, describes and deletes queues. `Admin` loads this module on demand. */
 
 import { asError } from '../../../platform/as-error.ts';
+import type { ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
-import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
+import { type DescribeJobs, JOB_STATES, type PartitionEnd } from '../../../protocol/messages/list-jobs.ts';
 import {
   checkQueueName,
   type QueueTopicNames,
@@ -34,6 +35,8 @@ const QUEUES_AT_ONCE = 500;
 const TOPICS_PER_REQUEST = 1_000;
 const PARTITIONS_NAMED_MAX = 3;
 const JOB_COUNTS = ['waiting', 'running', 'retrying', 'oldestAgeMs'] as const;
+
+type MissedJobs = NonNullable<ResponseOf<typeof DescribeJobs>['missed']>;
 
 const unknownQueue = (name: string) =>
   new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${name}"`);
@@ -107,9 +110,6 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
     }
   };
   const all = [...optional('high'), ...main, ...optional('low')];
-  const counting = countTracked(survey, name).catch(
-    noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed'),
-  );
   const [paused, group, delays, dead = 0, described, tracked] = await Promise.all([
     survey.isPaused(name, 'share.paused'),
     survey.groupOf(name).catch(noting('The workers', 'workers')),
@@ -117,11 +117,8 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
       ? describeDelays(survey, topics.delayed).catch(noting('The delayed jobs', 'delayed', 'schedules'))
       : undefined,
     isOwn('dead') ? survey.countDeadLetters(name).catch(noting('The dead letters', 'dead')) : 0,
-    // Tracked jobs move from their owner to the partitions, so the other order would miss some.
-    survey
-      .afterOwners(counting)
-      .then(() => Promise.allSettled(all.map((of) => describePartition(survey, name, of)))),
-    counting,
+    Promise.allSettled(all.map((of) => describePartition(survey, name, of))),
+    countTracked(survey, name).catch(noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed')),
   ]);
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');
@@ -142,6 +139,13 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
         `A worker gets no jobs, because a node has reached limits.${limit}; raise it, or stop unused workers`,
       );
   const partitions = counted.map(({ counts }) => counts);
+  const ends = counted.map(({ end }) => end);
+  if (delays) ends.push({ topic: topics.delayed, partition: 0, endOffset: delays.endOffset });
+  const missed =
+    tracked?.missed &&
+    (await countMissed(survey, name, tracked.missed, ends).catch(
+      noting('The new tracked jobs', 'waiting', 'delayed'),
+    ));
   const backlog = tracked?.backlog;
   const rated = backlog ? [...counted, backlog] : counted;
   const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
@@ -157,10 +161,10 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
   return {
     name,
     paused,
-    waiting: total('waiting') + (tracked?.held ?? 0),
+    waiting: total('waiting') + (tracked?.held ?? 0) + (missed?.waiting ?? 0),
     running: total('running') + running,
     retrying: total('retrying'),
-    delayed: (delays?.delayed ?? 0) + delayed,
+    delayed: (delays?.delayed ?? 0) + delayed + (missed?.delayed ?? 0),
     schedules: (delays?.schedules ?? 0) + (backlog?.schedules ?? 0),
     dead: dead + (survey.coversAllJobs ? failedJobs : 0),
     waitingChildren: tracked?.counts['waiting-children'] ?? 0,
@@ -199,6 +203,33 @@ async function countTracked(survey: QueueSurvey, queue: string) {
   }
 }
 
+/**
+ * Counts the tracked jobs whose tickets the counts of the partitions have missed. That requires a second request to the
+ * owner only if its first response shows unsent tickets, or tickets beyond the end of a count.
+ */
+async function countMissed(
+  survey: QueueSurvey,
+  queue: string,
+  first: MissedJobs,
+  ends: readonly PartitionEnd[],
+) {
+  const topics = queueTopicNames(queue);
+  const counted = ends.filter(({ endOffset }) => endOffset >= 0);
+  const countedEnds = new Map(
+    counted.map(({ topic, partition, endOffset }) => [`${partition} ${topic}`, endOffset]),
+  );
+  // These bounds keep out most of the jobs that a busy queue adds and completes between the two responses.
+  const most = { waiting: first.waiting, delayed: first.delayed };
+  for (const { topic, partition, endOffset } of first.written) {
+    const beyond = endOffset - (countedEnds.get(`${partition} ${topic}`) ?? endOffset);
+    most[topic === topics.delayed ? 'delayed' : 'waiting'] += Math.max(0, beyond);
+  }
+  const [of] = survey.partitionsOf(topics.status);
+  if (!of || counted.length === 0 || most.waiting + most.delayed === 0) return most;
+  const second = (await survey.count(of, 'jobs', { topic: of.topic, counted })).missed ?? most;
+  return { waiting: Math.min(most.waiting, second.waiting), delayed: Math.min(most.delayed, second.delayed) };
+}
+
 async function describeDelays(survey: QueueSurvey, topic: string) {
   const [of] = survey.partitionsOf(topic);
   return of && (await survey.count(of, 'delays', { topic }));
@@ -206,22 +237,19 @@ async function describeDelays(survey: QueueSurvey, topic: string) {
 
 async function describePartition(survey: QueueSurvey, groupId: string, of: PartitionRef) {
   const { topic, partition } = of;
-  const { oldestAgeMs, completedPerMinute, failedPerMinute, exceededLimit, ...jobs } = await survey.count(
-    of,
-    'partitions',
-    {
+  const { oldestAgeMs, completedPerMinute, failedPerMinute, exceededLimit, endOffset, ...jobs } =
+    await survey.count(of, 'partitions', {
       groupId,
       topic,
       partition,
-    },
-  );
+    });
   const counts: QueuePartition = {
     topic,
     partition,
     ...jobs,
     oldestAgeMs: oldestAgeMs < 0 ? null : oldestAgeMs,
   };
-  return { counts, completedPerMinute, failedPerMinute, exceededLimit };
+  return { counts, end: { topic, partition, endOffset }, completedPerMinute, failedPerMinute, exceededLimit };
 }
 
 /** Deletes the main topic last, so that an interrupted deletion can be repeated. */

@@ -31,8 +31,6 @@ export class QueueSurvey {
   readonly #paused: Partial<Record<PauseConfig, Promise<ReadonlySet<string>>>> = {};
   /** The latest reads of removal logs. Each further one waits for the oldest. */
   readonly #removalReads: Promise<unknown>[] = [];
-  readonly #ownerCounts: Promise<unknown>[] = [];
-  #allOwners: Promise<unknown> | undefined;
   #groups: Promise<ReadonlyMap<string, Group>> | undefined;
 
   private constructor(calls: AdminCalls, queues: readonly string[], metadata: MetadataResponse) {
@@ -81,14 +79,6 @@ export class QueueSurvey {
     request: RequestOf<(typeof QUEUE_PART_APIS)[Kind]>,
   ): Promise<ResponseOf<(typeof QUEUE_PART_APIS)[Kind]>> {
     return atLeader(this.#calls, of, (leaderId) => this.#batches.send(leaderId, kind, request));
-  }
-
-  /** Resolves once the tracked jobs of all queues are counted, so that the requests that follow are shared too. */
-  async afterOwners(count: Promise<unknown>): Promise<void> {
-    this.#ownerCounts.push(count);
-    await count;
-    this.#allOwners ??= Promise.allSettled(this.#ownerCounts);
-    await this.#allOwners;
   }
 
   /** Only a queue that has both records in its dead-letter topic and a removal log needs requests of its own. */

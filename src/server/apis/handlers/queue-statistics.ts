@@ -17,7 +17,7 @@ export const describeSharePartition = serves(
   DescribeSharePartition,
   async (context, { groupId, topic, partition }) => {
     const topicId = activeTopicOf(context, topic, partition).id;
-    const { waiting, running, retrying, oldestTimestamp, completedPerMinute, failedPerMinute } =
+    const { waiting, running, retrying, oldestTimestamp, completedPerMinute, failedPerMinute, endOffset } =
       await context.shares.stats(groupId, topicId, partition);
     const oldestAgeMs =
       oldestTimestamp < 0 ? -1 : Math.max(0, Math.round(context.clock.wallMs() - oldestTimestamp));
@@ -28,6 +28,7 @@ export const describeSharePartition = serves(
       oldestAgeMs,
       completedPerMinute,
       failedPerMinute,
+      endOffset,
       ...context.shares.rejectedWorkers.of(groupId),
     };
   },
@@ -61,8 +62,8 @@ export const describeDelayTopic = serves(DescribeDelayTopic, (context, { topic }
       'NOT_LEADER_OR_FOLLOWER',
       `this node does not lead ${topic}, or is still loading it`,
     );
-  const { delayed, schedules, blocked } = stats;
-  return { delayed, schedules, blocked };
+  const { delayed, schedules, blocked, endOffset } = stats;
+  return { delayed, schedules, blocked, endOffset };
 });
 
 /** The state of the jobs in a mirrored topic is not loaded until its promotion. */

@@ -6,10 +6,9 @@ import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
 import { JOB_VERDICT, type JobResult, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { addedBytesMax } from '../../../queues/jobs/claims/adding.ts';
-import type { ClaimService } from '../../../queues/jobs/claims/claim-service.ts';
 import { oldestAgeMs } from '../../../queues/jobs/claims/statistics.ts';
 import { countOf, pageOf } from '../../../queues/jobs/claims/tracked-commands.ts';
-import type { JobTable } from '../../../queues/jobs/job-table.ts';
+import type { ReadJobs } from '../../../queues/jobs/tracker.ts';
 import { rejection } from '../../../queues/jobs/verdicts.ts';
 import { denialOf } from '../auth/access-control.ts';
 import { JobAccess } from '../auth/job-access.ts';
@@ -46,7 +45,7 @@ export const updateJobs = serves(UpdateJobs, async (context, request, from) => {
   return { ...response, results };
 });
 
-export const describeJobs = serves(DescribeJobs, async (context, { topic }, from) => {
+export const describeJobs = serves(DescribeJobs, async (context, { topic, counted = [] }, from) => {
   // A key pattern implies DESCRIBE, but the counts include the jobs of other users.
   if (context.access.keyScope(from, 'describe', topic))
     throw new KafkaError(
@@ -59,11 +58,13 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         ', but counting jobs requires a permission without a key pattern',
       ),
     );
-  const counted = await readJobs(context, topic, (table, claims) => {
+  if (counted.length > 0) await context.jobs.untilWritesSettled(statusTopicOf(context.image(), topic).id);
+  return await readJobs(context, topic, (table, claims, owner) => {
     const claimable = JOB_STATES.map((state) => countOf(claims.table.store, state));
     return {
       counts: JOB_STATES.map((state, at) => table.store.indexes[state].size + (claimable[at] ?? 0)),
       held: table.heldCount + countOf(claims.table.store, 'waiting'),
+      missed: owner.countMissed(counted),
       claimable,
       workers: claims.workerCount,
       backlog:
@@ -79,8 +80,6 @@ export const describeJobs = serves(DescribeJobs, async (context, { topic }, from
         context.image().featureLevel >= FEATURE_LEVEL.committedJobs ? addedBytesMax(claims.table.store) : 0,
     };
   });
-  const unsent = await context.jobs.countUnsent(statusTopicOf(context.image(), topic).id);
-  return { ...counted, held: counted.held + unsent };
 });
 
 export const listJobs = serves(
@@ -101,7 +100,7 @@ export const listJobs = serves(
 async function readJobs<T>(
   { image, catchUp, jobs }: BrokerContext,
   name: string,
-  read: (table: JobTable, claims: ClaimService) => T,
+  read: ReadJobs<T>,
 ): Promise<T> {
   // A deposed leader would miss acknowledged commands.
   await catchUp.confirm();

@@ -209,7 +209,7 @@ export function resetWorld(): void {
     }),
     jobs: {
       hasOtherJobs: () => false,
-      countUnsent: () => Promise.resolve(0),
+      untilWritesSettled: () => Promise.resolve(),
       update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       read: () => Promise.reject(new Error('the fake broker tracks no jobs')),
       settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
