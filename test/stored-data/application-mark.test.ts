@@ -2,12 +2,14 @@
 import { expect, test } from 'vitest';
 import { applyApp } from '../../src/app/apply/apply.ts';
 import { readMarks } from '../../src/app/apply/mark-store.ts';
+import { defineApp, typed } from '../../src/app/index.ts';
 import type { AppModel } from '../../src/app/model.ts';
 import type { AclEntry } from '../../src/client/admin/types.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { appOf, topic } from '../app/apply/models.ts';
 import stored from './application-mark-1.json' with { type: 'json' };
 import raised from './application-mark-raised.json' with { type: 'json' };
+import revised from './application-mark-revision.json' with { type: 'json' };
 
 test('a mark of version 1 still owns its topics and its grants', async () => {
   await using cluster = await startCluster({
@@ -68,4 +70,28 @@ test('a mark with raisedFrom still lets a rollback keep the raised retention', a
   const { steps, notes } = await applyApp(client, appOf('shop', { topics: [topic('orders')] }));
   expect(steps).toEqual([]);
   expect(notes.join()).toContain('keeps retention.ms at 2592000000');
+});
+
+test('a mark with a revision still shows whether its view has changed', async () => {
+  await using cluster = await startCluster({
+    topics: [{ name: '_applications', partitions: 1, configs: { 'cleanup.policy': 'compact' } }],
+  });
+  const client = cluster.client();
+  let value = JSON.stringify(revised);
+  for (const { topic: name, topicId } of revised.parts) {
+    const configs = { 'cleanup.policy': 'compact' };
+    value = value.replace(topicId, await client.admin().createTopic({ name, partitions: 1, configs }));
+  }
+  await client.producer().send({ topic: '_applications', key: 'shop', value });
+  const revisionSteps = async (revision: string) => {
+    const app = defineApp({ name: 'shop', edition: 2027 })
+      .topic('rows', { value: typed<number>(), partitions: 1, compact: true })
+      .view('prices', ({ rows }) => rows.map((n) => n), { revision });
+    const { steps } = await applyApp(client, await app.describe(), {
+      revisions: await app.viewRevisions?.(),
+    });
+    return steps.filter(({ type }) => type === 'revise');
+  };
+  expect(await revisionSteps('first')).toEqual([]);
+  expect(await revisionSteps('second')).toMatchObject([{ from: 'first', to: 'second' }]);
 });
