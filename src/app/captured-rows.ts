@@ -8,6 +8,12 @@ export type Warn = (fields: object, message: string) => void;
 
 /** The text of a `timestamp without time zone`. */
 const ZONELESS = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?$/;
+/** The text of a `date`. */
+const DAY = /^\d{4}-\d\d-\d\d$/;
+/** A string literal that appends a time without a zone to a date. */
+const APPENDED_TIME = /[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?['"`]/;
+/** A method that returns a part of a `Date` in the local time zone. */
+const LOCAL_GETTER = /\.(?:get(?:FullYear|Month|Date|Day)|toDateString|toLocaleDateString)\(/;
 /** A name that a function may read from a row, as in `row.name` or `({ name }) =>`. */
 const FIELD = /(?<=\w\??\.)[A-Za-z_]\w*(?![\w(])|(?<=[{,]\s*)[A-Za-z_]\w*(?=\s*[,}:=])/g;
 /** The text of a `bigint` or a `numeric`. */
@@ -91,7 +97,10 @@ export class RowInspector {
     const hasSchema = this.#schema !== UNCHECKED;
     for (const column in row) {
       const value = row[column];
-      if (typeof value === 'string' && this.#timeZone !== 'UTC') this.#checkTime(row, column, value);
+      if (typeof value === 'string' && this.#timeZone !== 'UTC') {
+        this.#checkTime(row, column, value);
+        this.#checkDay(row, column, value);
+      }
       if (hasSchema && value === null && !this.#checkedNulls.has(column)) this.#checkNull(row, column);
       if (hasSchema && (typeof value === 'string' || typeof value === 'bigint'))
         this.#checkNumber(row, column, value);
@@ -184,6 +193,27 @@ export class RowInspector {
       this.#warn(
         { table: this.#table, column, timeZone: this.#timeZone },
         'A column has no time zone, so a Date reads it in the zone of this process, and results can differ from SQL. Run with TZ=UTC, or change the column to timestamptz',
+      );
+  }
+
+  /** `new Date(day)` is midnight in UTC, which is still the previous day in a zone to the west. */
+  #checkDay(row: Row, column: string, text: string): void {
+    if (this.#checkedTimes.has(column) || !DAY.test(text)) return;
+    const utcMs = Date.parse(text);
+    const localMs = Date.parse(`${text}T00:00`);
+    if (localMs === utcMs || Number.isNaN(utcMs)) return;
+    this.#checkedTimes.add(column);
+    const query = this.#queryText.includes(column) ? this.#queryText : '';
+    const showsPreviousDay = localMs > utcMs && LOCAL_GETTER.test(query);
+    const field: unknown = Object(this.#outputOf({ ...row }))[column];
+    const isLocal =
+      field instanceof Date
+        ? field.getTime() === localMs || (field.getTime() === utcMs && showsPreviousDay)
+        : field === text && /\bDate\b/.test(query) && (showsPreviousDay || APPENDED_TIME.test(query));
+    if (isLocal)
+      this.#warn(
+        { table: this.#table, column, timeZone: this.#timeZone },
+        'A date column is read in the time zone of this process, so results can be a day off. Run with TZ=UTC, or keep the date as text',
       );
   }
 

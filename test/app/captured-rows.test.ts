@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { RowInspector, rowSchemaOf } from '../../src/app/captured-rows.ts';
-import { parsed, UNCHECKED } from '../../src/app/schema.ts';
+import { parsed, type Schema, UNCHECKED } from '../../src/app/schema.ts';
 
 type Row = Record<string, unknown>;
 
@@ -47,6 +47,31 @@ test('a schema that rounds a number is reported once for each column', () => {
   for (const big of [BigInt(text), text])
     inspector.inspect({ exact: '1', text, big, scaled: '-0.12345678901234567891' });
   expect(reported).toEqual(['big', 'scaled']);
+});
+
+const dayAs = (convert: (text: string) => unknown): Schema =>
+  v.object({ day: v.pipe(v.string(), v.transform(convert)) });
+const UTC_DAY = dayAs((text) => new Date(text));
+const LOCAL_DAY = dayAs((text) => new Date(`${text}T00:00`));
+
+test.each<[string, Schema, string, boolean]>([
+  ['Europe/Berlin', LOCAL_DAY, '({ day }) => day', true],
+  ['UTC', LOCAL_DAY, '({ day }) => day', false],
+  ['Europe/Berlin', UNCHECKED, '({ day }) => new Date(day + "T00:00:00")', true],
+  ['Europe/Berlin', UNCHECKED, '({ day }) => new Date(day + "T00:00:00Z")', false],
+  ['America/New_York', UTC_DAY, '({ day }) => day.getMonth()', true],
+  ['America/New_York', UNCHECKED, '({ day }) => new Date(day).getDay()', true],
+  ['America/New_York', UTC_DAY, '({ day }) => day.getUTCMonth()', false],
+  ['America/New_York', UTC_DAY, '({ at }) => at.getMonth()', false],
+  ['America/New_York', UNCHECKED, '({ day }) => day.slice(0, 7)', false],
+  ['Europe/Berlin', UTC_DAY, '({ day }) => day.getMonth()', false],
+])('a date that is read as local time is reported once (%#)', (timeZone, schema, query, isReported) => {
+  vi.stubEnv('TZ', timeZone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const reported: unknown[] = [];
+  const inspector = new RowInspector('orders', schema, query, (fields) => reported.push(fields));
+  for (const day of ['2027-02-01', '2027-03-01']) inspector.inspect({ day });
+  expect(reported).toEqual(isReported ? [{ table: 'orders', column: 'day', timeZone }] : []);
 });
 
 test('only a NULL that its field rejects gets the default', () => {
