@@ -4,7 +4,13 @@ import type { JsonContext } from '../../client/json-options.ts';
 import { checkedLater, ofType } from '../../client/option-rules.ts';
 import { type Deserializer, string } from '../../client/serde.ts';
 import type { WithoutSerde } from '../../platform/editions.ts';
-import { checkingPartitions, globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
+import {
+  checkingMoves,
+  checkingPartitions,
+  globalTableOf,
+  type SourceOptions,
+  sourceOf,
+} from '../operators/topics.ts';
 import { type Key, keyFrom, textTokenOf } from '../state/keys.ts';
 import { describeGraph } from '../topology/describe.ts';
 import { Graph } from '../topology/graph.ts';
@@ -173,7 +179,9 @@ export class StreamsBuilder<E extends number = number> {
     // A key in another encoding hashes to another partition than its text does.
     const isText = keys === string;
     const operator: Operator = (context, next) => {
-      const emit = isText && this.#graph.isReadByKey(node) ? checkingPartitions(context, source, next) : next;
+      let emit = next;
+      if (isText && this.#graph.isReadByKey(node)) emit = checkingPartitions(context, source, next);
+      else if (source.isTable) emit = checkingMoves(context, source, next);
       // With semantics 1, a scalar key is a string whatever its serde returns.
       const keepsType = isText || context.host.semantics === 2;
       return [

@@ -6,6 +6,7 @@ import { capturedSourceOf } from '../operators/captured-source.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { repartition } from '../operators/repartition.ts';
 import { storeLookup } from '../operators/tables.ts';
+import { checkingMoves } from '../operators/topics.ts';
 import { copy } from '../state/codec.ts';
 import { KeyTypes } from '../state/keys.ts';
 import { keyValueReader } from '../state/queries.ts';
@@ -51,9 +52,10 @@ export function capturedTableOf<Row>(
   const identity = options.primaryKey ? ` by ${[options.primaryKey].flat().toSorted()}` : '';
   const store = graph.store(name, `captured table${identity}`, keyValueReader());
   const keys = graph.store(`${name}-keys`, 'primary keys');
+  const records: Operator = (context, emit) => capturedRecords(context, checkingMoves(context, source, emit));
   const changes = graph.add({
     label: 'primary key',
-    inputs: [graph.add({ label: 'source', inputs: [], source, operator: capturedRecords })],
+    inputs: [graph.add({ label: 'source', inputs: [], source, operator: records })],
     store: keys,
     operator: byPrimaryKey(keys.name, source),
   });

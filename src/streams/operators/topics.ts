@@ -99,8 +99,24 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, c
 
 /** Reports each record that the default partitioner would have written to another partition. */
 export function checkingPartitions(context: TaskContext, { topic, isTable }: Source, emit: Emit): Emit {
-  const { host } = context;
   const anomaly = isTable ? 'misplaced-row' : 'misplaced-key';
+  return onMisplaced(context, topic, emit, () => context.host.dropped(anomaly, topic));
+}
+
+/**
+ * Reports the first misplaced row of a table that is repartitioned. Joins find such a row, but the repartition merges
+ * the two partitions of a moved key in any order.
+ */
+export function checkingMoves(context: TaskContext, { topic }: Source, emit: Emit): Emit {
+  let hasWarned = false;
+  return onMisplaced(context, topic, emit, () => {
+    if (!hasWarned) context.host.dropped('moved-row', topic);
+    hasWarned = true;
+  });
+}
+
+function onMisplaced(context: TaskContext, topic: string, emit: Emit, report: () => void): Emit {
+  const { host } = context;
   // Metadata changes only between two turns.
   let count: number | undefined;
   context.on({
@@ -111,7 +127,7 @@ export function checkingPartitions(context: TaskContext, { topic, isTable }: Sou
   return (key, value, timestamp) => {
     const bytes = context.record.key;
     count ??= host.partitionCount(topic);
-    if (bytes && partitionOfKey(bytes, count) !== host.partition) host.dropped(anomaly, topic);
+    if (bytes && partitionOfKey(bytes, count) !== host.partition) report();
     emit(key, value, timestamp);
   };
 }

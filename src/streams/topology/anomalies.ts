@@ -65,6 +65,13 @@ const KINDS = {
       'deleted keys and outdated rows, even with keep.tombstones. Write the current rows to a new topic with the ' +
       'default partitioner, and read that topic instead',
   },
+  'moved-row': {
+    warning:
+      'A row of a table is not in the partition that the default partitioner (murmur2) gives its key. That is harmless ' +
+      'if each key has always had the same partition. If partitions were added, or producers use different ' +
+      'partitioners, the results can contain deleted keys and outdated rows, even with keep.tombstones. Write the ' +
+      'current rows to a new topic, and read that topic instead',
+  },
   'rounded-key': {
     warning:
       'A key contains an integer that a build before 1.0.0 rounded when it read JSON. Any state from that build stays ' +

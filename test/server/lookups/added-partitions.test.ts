@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
+import type { TableOptions } from '../../../src/client/live/options.ts';
 
 const KEYS = Array.from({ length: 10 }, (_, number) => `user${number}`);
 const COMPACTED = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': 1000, 'delete.retention.ms': 1000 };
@@ -31,6 +32,13 @@ async function deletedAfterGrowth(configs: Record<string, string>) {
   return {
     send,
     keepTombstones: (value: string) => world.settle(admin.alterConfigs('t', { 'keep.tombstones': value })),
+    /** Loads a live table, and returns its keys. */
+    async tableKeys(options: TableOptions<string>) {
+      const table = machine.client().table('t', options);
+      await world.settle(table.ready);
+      table.close();
+      return [...table].map(([key]) => key);
+    },
     /** Lets the tombstones expire, and counts the keys that have a value. */
     async visible() {
       for (const value of ['1', '2']) {
@@ -55,3 +63,11 @@ test.each(['true', 'false'])(
     expect(await visible()).toBe(0);
   },
 );
+
+test('a live table keeps the moved keys deleted, with or without a filter', async () => {
+  const { visible, tableKeys } = await deletedAfterGrowth({});
+  expect(await visible()).toBe(0);
+  expect(await tableKeys({})).toEqual(['other']);
+  expect(await tableKeys({ keys: KEYS })).toEqual([]);
+  expect(await tableKeys({ keyPrefix: 'user' })).toEqual([]);
+});

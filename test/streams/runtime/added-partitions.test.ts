@@ -92,3 +92,44 @@ test('the remedy for a captured table that has grown gives the right count', asy
   await t.run(t.admin.resetStreamsGroup('app'));
   await start([1, 2, 3]);
 });
+
+/** Deletes all keys of a topic that has two partitions by then. */
+async function deleted(firstPartitions: 1 | 2) {
+  const t = await setUp({ ids: 1, out: 1 });
+  const configs = { 'cleanup.policy': 'compact' };
+  await t.run(t.admin.createTopic({ name: 'in', partitions: firstPartitions, configs }));
+  const keys = [...'12345678'];
+  for (const key of keys) await t.send([key], { id: Number(key) });
+  if (firstPartitions === 1) await t.run(t.admin.createPartitions('in', 2));
+  await t.run(t.client.internalCluster().topicWithPartition('in', 1, Number.POSITIVE_INFINITY));
+  await t.run(t.producer.sendMany(keys.map((key) => ({ topic: 'in', key, value: null }))));
+  return { ...t, keys };
+}
+
+test.each<[string, (app: StreamsApp) => void]>([
+  ['text keys', (app) => app.table('in').to('out')],
+  ['a key serde', (app) => app.table('in', { key: json() }).to('out')],
+  ['captured rows', (app) => app.captured<{ id: number }>('in', { primaryKey: 'id' }).to('out')],
+])('a new table with %s warns of deleted keys if its topic has grown', async (_, build) => {
+  for (const firstPartitions of [1, 2] as const) {
+    const t = await deleted(firstPartitions);
+    const instance = t.launch(build);
+    await instance.processed(16);
+    await t.wait(1_000);
+    const hasWarned = instance.warnings.some(({ message }) => message.includes('deleted keys'));
+    expect(hasWarned).toBe(firstPartitions === 1);
+  }
+});
+
+test('a global table keeps a moved key deleted', async () => {
+  const t = await deleted(1);
+  await t.send(t.keys, 1, 'ids');
+  const instance = t.launch((app) =>
+    app
+      .stream('ids')
+      .leftJoin('rows', app.globalTable('in'), (_, row) => row ?? 'none')
+      .to('out'),
+  );
+  await instance.processed(8);
+  expect(Object.values(await t.table())).toEqual(t.keys.map(() => 'none'));
+});
