@@ -39,7 +39,7 @@ export interface AssignedPartition extends SinkPartition {
   pause: Pause | undefined;
   /** The monotonic time at which the destination is next compared with the partition's progress. */
   checkAtMs: number;
-  /** True if the store has set the position back to 0, so that the partition must start again. */
+  /** True if the store's position has gone back, so that the partition must start again. */
   isRewound: boolean;
   /** The metadata for which the store found no position when it last retried this partition. */
   notFound: string | null;

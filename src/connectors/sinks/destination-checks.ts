@@ -30,7 +30,7 @@ export class DestinationChecks {
     await this.#check(at, undefined);
   }
 
-  /** Checks again without a request to the cluster. True if the store wants the partition from its start. */
+  /** Checks again without a request to the cluster. True if the store wants earlier records of the partition. */
   async isRewound(at: Checked): Promise<boolean> {
     return (await this.#check(at, this.#topics.get(at.topic))).includes(at.partition);
   }

@@ -250,6 +250,7 @@ export class Sink {
       await this.#callStore(owned, () => this.#checks.beforeStart(owned));
       const own = await this.#callStore(owned, () => this.#store.position(owned));
       if (at.pause && own === undefined) owned.notFound = owned.metadata;
+      if (own === undefined && group && !at.pause) this.#warnOfMissingPosition(owned, group);
       if (group?.metadata === markOf(own)) owned.mark = group.metadata;
       const recheck = await this.#recheckOf(partition, lineage, own, group);
       if (recheck)
@@ -269,6 +270,16 @@ export class Sink {
     else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
     this.#loop.add(Object.assign(owned, { read: offset ?? 0, stored: offset ?? 0 }));
     return offset;
+  }
+
+  /** A dump lacks the position of a partition that had no records yet, but so does one whose records were all skipped. */
+  #warnOfMissingPosition({ topic, partition }: TopicPartition, { offset, metadata }: GroupOffset): void {
+    const { group, from } = this.#settings;
+    if (!this.#ports.store.position || from === 'latest' || offset === 0 || !showsWrite(metadata)) return;
+    this.#ports.logger.warn(
+      { group, topic, partition, offset },
+      'The database has no position for a partition that the group has read, so the sink continues at the offset of the group. That is expected if none of its records was written. If the database was restored from a dump, the table lacks them: stop the sink, and run "odradek groups reset-offsets GROUP --topic TOPIC:PARTITION --to-earliest"',
+    );
   }
 
   /** The group's offset shows the lag, holds back compaction, and decides which dead letters were already sent. */
@@ -449,9 +460,9 @@ export class Sink {
     const nowMs = nodeClock.monotonicMs();
     if (nowMs < owned.checkAtMs) return false;
     owned.checkAtMs = nowMs + CHECK_INTERVAL_MS;
-    const isAtStart = await this.#callStore(owned, () => this.#checks.isRewound(owned));
+    const isSetBack = await this.#callStore(owned, () => this.#checks.isRewound(owned));
     // Dead letters do not advance the position.
-    return isAtStart && owned.stored > 0 && owned.mark !== markOf(0);
+    return isSetBack && owned.stored > 0 && owned.mark !== markOf(0);
   }
 
   #rewind(owned: AssignedPartition): Promise<void> {
@@ -509,6 +520,13 @@ export class Sink {
     if (offset === 0) return this.#rewind(owned);
     const { logger, meter } = this.#ports;
     const { topic, partition } = owned;
+    if (offset < owned.stored) {
+      logger.warn(
+        { topic, partition, offset },
+        "The destination's position is before records that the sink has read, as after a restore from a dump; the sink resumes there",
+      );
+      return this.#resumeAt(owned, offset);
+    }
     meter.counter(SINK_METRICS.overtaken).add();
     logger.warn(
       { topic, partition, offset },

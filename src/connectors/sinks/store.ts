@@ -117,7 +117,8 @@ export interface Store {
   checkAvailable?(): Promise<void>;
   /**
    * Checks that the destination still has what the group has read, before a partition starts and regularly afterwards.
-   * A store with positions can set them to 0 to get the topic again. It returns the partitions whose position is 0.
+   * A store with positions can set them to 0 to get the topic again. It returns the partitions whose position is 0,
+   * or has gone back.
    * @throws SinkError if the destination is gone, and the store cannot get the topic again
    */
   reconcile?(topic: CopiedTopic): Promise<readonly number[]>;

@@ -6,6 +6,7 @@ import type { Odradek } from '../../../src/client/node.ts';
 import { createBackup } from '../../../src/connectors/backup/create.ts';
 import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
+import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
@@ -122,11 +123,6 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
 
   test.each([
     ['was written by 1.0.0', AS_OF_1_0, '1,2,3'],
-    [
-      'was moved with its rows',
-      'CREATE TABLE @.u AS TABLE @.t; DROP TABLE @.t; ALTER TABLE @.u RENAME TO t',
-      '1,2,3',
-    ],
     ['was rotated', 'ALTER TABLE @.t RENAME TO archive', '3'],
     ['was emptied', 'TRUNCATE @.t', '3'],
   ])('gets only new records if a table of inserts %s', async (_, change, expected) => {
@@ -137,6 +133,70 @@ describe.skipIf(!hasPostgres)('the destination of a sink (needs PostgreSQL)', { 
     await t.start();
     await t.expectRows(expected);
     expect(t.warnings).toEqual([]);
+  });
+
+  const DUMP = 'CREATE TABLE @.rows AS TABLE @.t; CREATE TABLE @.positions AS TABLE @.odradek_positions';
+  const RESTORE_TABLE = 'DROP TABLE @.t; ALTER TABLE @.rows RENAME TO t;';
+  const RESTORE = `${RESTORE_TABLE} DELETE FROM @.odradek_positions; INSERT INTO @.odradek_positions TABLE @.positions`;
+  const REPLACED = expect.stringContaining('replaced by one with rows');
+
+  /** Returns a sink that has written the rows 3 and 4 after a dump. */
+  async function dumped() {
+    const t = await copied(INSERT);
+    await t.run(DUMP);
+    for (const n of [3, 4]) await t.send(n);
+    await t.expectRows('1,2,3,4');
+    return t;
+  }
+
+  test.each([
+    ['with its positions', RESTORE, '1,2,3,4,5'],
+    ['without its positions', RESTORE_TABLE, '1,2,5'],
+  ])('is restored from a dump %s', async (_, restore, expected) => {
+    const t = await dumped();
+    await t.first.stop();
+    await t.run(restore);
+    await t.send(5);
+    await t.start();
+    await t.expectRows(expected);
+    expect(t.warnings).toEqual([REPLACED]);
+  });
+
+  test('gets the records after a dump that is restored while it runs, in an idle partition too', async () => {
+    const t = await dumped();
+    await t.run(RESTORE);
+    await t.send(5);
+    await t.expectRows('1,2,3,4,5');
+    expect(t.warnings).not.toContainEqual(expect.stringContaining('Another process'));
+  });
+
+  test('is restored from a dump that precedes the first record of a partition', async () => {
+    const t = await copied(INSERT);
+    await t.first.stop();
+    await t.run('DELETE FROM @.t WHERE n = 1; DELETE FROM @.odradek_positions WHERE partition = 1');
+    const second = await t.start();
+    await expect.poll(() => t.warnings, WAIT).toEqual([expect.stringContaining('--to-earliest')]);
+    await second.stop();
+    await sinks.client().admin().resetOffsets(t.topic, { to: 'earliest' });
+    await t.start();
+    await t.send(4);
+    await t.expectRows('1,2,4');
+  });
+
+  test.each(['stopped', 'running'])('deletes a key that added partitions have moved (%s)', async (state) => {
+    const t = await copied(UPSERT);
+    const client = sinks.client();
+    if (state === 'stopped') await t.first.stop();
+    await t.send(3);
+    if (state === 'running') await t.expectRows('1,2,3');
+    await client.admin().createPartitions(t.topic, 3);
+    await client.internalCluster().topicWithPartition(t.topic, 2, Number.POSITIVE_INFINITY);
+    const partition = partitionOfKey(Buffer.from('3'), 3);
+    expect(partition).not.toBe(1);
+    await client.producer().send({ topic: t.topic, partition, key: '3', value: null });
+    await t.send(5);
+    if (state === 'stopped') await t.start();
+    await t.expectRows('1,2,5');
   });
 
   test.each([

@@ -37,8 +37,11 @@ interface Found {
   readonly positions: readonly Position[];
 }
 
-/** What the destination has lost. It is `unknown` if the group may never have written, and the rows may be those of others. */
-type Loss = 'table' | 'positions' | 'unknown';
+/**
+ * What the destination has lost. It is `unknown` if the group may never have written, and the rows may be those of others.
+ * It is `replaced` if the table's successor has rows, which may be older than the positions.
+ */
+type Loss = 'table' | 'positions' | 'unknown' | 'replaced';
 
 const WARNINGS = {
   again:
@@ -47,6 +50,8 @@ const WARNINGS = {
     'The table or its positions are missing. With from: latest, the sink does not copy earlier records again',
   unknown:
     'The group has offsets, but the database has no position. The sink continues at the offsets of the group. If the table lacks earlier records, give the sink a new group, or a new name in a declaration',
+  replaced:
+    'The table was replaced by one with rows. The sink continues at the positions in odradek_positions. If the table comes from a dump that is older than those, it lacks the records in between. To copy the topic again, drop the table, or replace it with an empty one',
 };
 
 interface Names {
@@ -78,15 +83,19 @@ export class Destination {
     return false;
   }
 
-  /** See `Store.reconcile`. Each change requires that no other process has made it, and is followed by a new look. */
-  async reconcile(copied: CopiedTopic): Promise<number[]> {
+  /**
+   * See `Store.reconcile`. Each change requires that no other process has made it, and is followed by a new look.
+   * @param seen The position of each partition that this process has read or written before this call
+   */
+  async reconcile(copied: CopiedTopic, seen: ReadonlyMap<number, number> = new Map()): Promise<number[]> {
     for (;;) {
       const found = await this.#find(copied);
       if (found.recorded !== found.oid) await this.#adopt(copied, found);
       else if (!(await this.#undoLostRecords(copied, found))) {
         this.#checked.set(copied.topic, { copied, oid: found.oid });
         const begun = new Set(found.positions.flatMap(({ partition, offset }) => (offset ? partition : [])));
-        return found.positions.flatMap(({ partition }) => (begun.has(partition) ? [] : partition));
+        const atStart = found.positions.flatMap(({ partition }) => (begun.has(partition) ? [] : partition));
+        return [...new Set([...atStart, ...setBackAmong(seen, copied, found)])];
       }
     }
   }
@@ -110,7 +119,8 @@ export class Destination {
     const { group, mode, from } = this.#settings;
     const table = this.#names.tableOf(topic);
     const loss = await this.#lossOf(copied, found);
-    const copiesAgain = loss !== undefined && loss !== 'unknown' && from !== 'latest';
+    const isGone = loss === 'table' || loss === 'positions';
+    const copiesAgain = isGone && from !== 'latest';
     if (copiesAgain && loss === 'positions' && mode === 'insert' && (await this.#mayHaveRows(table, found))) {
       // The rows may be those of a process that has just begun to copy again.
       if ((await this.#find(copied)).recorded !== found.recorded) return;
@@ -135,7 +145,7 @@ export class Destination {
     if (isDone && loss)
       this.#logger.warn(
         { group, topic, table, lost: loss },
-        WARNINGS[loss === 'unknown' ? loss : copiesAgain ? 'again' : 'latest'],
+        WARNINGS[isGone ? (copiesAgain ? 'again' : 'latest') : loss],
       );
   }
 
@@ -150,7 +160,7 @@ export class Destination {
     if (recorded === NO_TABLE || positions.every(({ offset }) => offset === 0)) return undefined;
     if (recorded === undefined) return oid === NO_TABLE ? 'table' : undefined;
     // A dump and its restore, or a migration that copies the rows, also change the OID.
-    if (await this.#mayHaveRows(this.#names.tableOf(copied.topic), found)) return undefined;
+    if (await this.#mayHaveRows(this.#names.tableOf(copied.topic), found)) return 'replaced';
     if (this.#settings.mode !== 'insert') return 'table';
     // A history continues in a new table if the old one was only renamed.
     const former = await this.#database.queryCatalog(`SELECT FROM pg_class WHERE oid = ${recorded}::oid`);
@@ -237,6 +247,15 @@ export class Destination {
     return `sink ${EQUALS} ${stringOf(this.#settings.group)}
       AND topic_id ${EQUALS} ANY (ARRAY[${topicIds.map(stringOf)}]::pg_catalog.text[])`;
   }
+}
+
+/** Returns the partitions whose position has gone back, as it does when the database is restored from a dump. */
+function setBackAmong(seen: ReadonlyMap<number, number>, copied: CopiedTopic, found: Found): number[] {
+  const own = found.positions.filter(({ topicId }) => topicId === copied.topicId);
+  const offsets = new Map(own.map(({ partition, offset }) => [partition, offset]));
+  return [...seen].flatMap(([partition, offset]) =>
+    (offsets.get(partition) ?? 0) < offset ? partition : [],
+  );
 }
 
 /** A restored topic has positions under the ids of its origins too. */

@@ -97,7 +97,10 @@ export class PostgresStore implements Store {
 
   reconcile(topic: CopiedTopic): Promise<number[]> {
     if (topic.wasWritten) this.#writtenTopics.add(topic.topic);
-    return this.#destination.reconcile(topic).catch((error: unknown) => this.#rethrow(error));
+    const seen = new Map<number, number>();
+    for (let partition = 0; partition < topic.partitions; partition++)
+      seen.set(partition, this.#positions.get(keyOf({ topicId: topic.topicId, partition })) ?? 0);
+    return this.#destination.reconcile(topic, seen).catch((error: unknown) => this.#rethrow(error));
   }
 
   hasWritten(topic: string): boolean {
@@ -364,7 +367,8 @@ const rejection = (rejected: RejectedRecord): Written => ({
   rejected: [rejected],
 });
 
-const keyOf = ({ topicId, partition }: SinkPartition): string => `${topicId}/${partition}`;
+const keyOf = ({ topicId, partition }: Pick<SinkPartition, 'topicId' | 'partition'>): string =>
+  `${topicId}/${partition}`;
 
 /** Rethrows an error, as a fatal `SinkError` if it is a configuration problem. */
 export function rethrowClassified(error: unknown): never {
