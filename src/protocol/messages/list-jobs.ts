@@ -23,6 +23,13 @@ export interface PartitionEnd {
   readonly endOffset: number;
 }
 
+/** The field `missed` of `DescribeJobs`. */
+export interface MissedJobs {
+  readonly waiting: number;
+  readonly delayed: number;
+  readonly written: readonly PartitionEnd[];
+}
+
 const partitionEnds = () => array(struct({ topic: string(), partition: int32(), endOffset: int64() }));
 
 /** The offset below which a leader has counted the records of a partition, or -1 if the leader is too old to report it. */

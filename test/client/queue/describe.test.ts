@@ -170,6 +170,14 @@ describe('tracked jobs whose tickets are being written', () => {
       expect(await run(queue.describe())).toMatchObject({ waiting: 1_901, uncounted: [] });
   });
 
+  test('are not subtracted from a backlog of plain jobs', async () => {
+    const { queue, program, cluster, run, addTracked } = await withSlowWrites(5_000, 0);
+    await run(queue.addMany(range(1_200).map((value) => ({ value }))));
+    await run(addTracked('job', 25));
+    const counted = program('counter', cluster.bootstrap, 2027).client.queue('jobs');
+    expect(await run(counted.countJobs())).toMatchObject({ waiting: 1_226, delayed: 1 });
+  });
+
   test('count as delayed before they reach the delay topic', async () => {
     const { queue, run, addTracked } = await withSlowWrites(5_000, 0);
     await run(addTracked('job', 25, 3_600_000));

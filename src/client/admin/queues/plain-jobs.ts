@@ -72,8 +72,8 @@ export class PlainJobs {
   }
 
   /** Leaders count tickets too. A few records are read to tell them apart, and otherwise the tracked jobs are subtracted. */
-  async count({ counts, claimable, held, backlog }: TopicCounts): Promise<JobStateCounts> {
-    const records = await this.#countRecords();
+  async count({ counts, claimable, held, backlog, missed }: TopicCounts): Promise<JobStateCounts> {
+    const records = await this.#countRecords(missed);
     const hasTickets = JOB_STATES.some((state) => counts[state] > claimable[state]);
     const countIn = async (state: JobState): Promise<number> => {
       const total = records[state] ?? 0;
@@ -150,7 +150,8 @@ export class PlainJobs {
     return (await foreignTopics(this.#calls, this.#queue, [role])).length === 0;
   }
 
-  #countRecords(): Promise<Partial<JobStateCounts>> {
+  /** With the owner's `missed`, the tickets that are not written yet count as records too. */
+  #countRecords(missed?: TopicCounts['missed']): Promise<Partial<JobStateCounts>> {
     const queue = this.#queue;
     const names = queueTopicNames(queue);
     // A survey gives up early, but these counts must outlast a failover.
@@ -173,11 +174,18 @@ export class PlainJobs {
         ),
       ]);
       const sum = (state: ListedJob['state']) => parts.reduce((total, part) => total + part[state], 0);
+      const ends = partitions.map(({ topic, partition }, at) => ({
+        topic,
+        partition,
+        endOffset: parts[at]?.endOffset ?? -1,
+      }));
+      if (delayed) ends.push({ topic: names.delayed, partition: 0, endOffset: delayed.endOffset });
+      const unwritten = missed && (await survey.countMissed(queue, missed, ends));
       return {
-        waiting: sum('waiting'),
+        waiting: sum('waiting') + (unwritten?.waiting ?? 0),
         running: sum('running'),
         retrying: sum('retrying'),
-        delayed: delayed?.delayed ?? 0,
+        delayed: (delayed?.delayed ?? 0) + (unwritten?.delayed ?? 0),
         failed,
       };
     });

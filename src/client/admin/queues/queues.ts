@@ -1,10 +1,9 @@
 /** Lists, describes and deletes queues. `Admin` loads this module on demand. */
 
 import { asError } from '../../../platform/as-error.ts';
-import type { ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
-import { type DescribeJobs, JOB_STATES, type PartitionEnd } from '../../../protocol/messages/list-jobs.ts';
+import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
 import {
   checkQueueName,
   type QueueTopicNames,
@@ -35,8 +34,6 @@ const QUEUES_AT_ONCE = 500;
 const TOPICS_PER_REQUEST = 1_000;
 const PARTITIONS_NAMED_MAX = 3;
 const JOB_COUNTS = ['waiting', 'running', 'retrying', 'oldestAgeMs'] as const;
-
-type MissedJobs = NonNullable<ResponseOf<typeof DescribeJobs>['missed']>;
 
 const unknownQueue = (name: string) =>
   new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${name}"`);
@@ -143,9 +140,9 @@ async function descriptionOf(survey: QueueSurvey, name: string): Promise<QueueDe
   if (delays) ends.push({ topic: topics.delayed, partition: 0, endOffset: delays.endOffset });
   const missed =
     tracked?.missed &&
-    (await countMissed(survey, name, tracked.missed, ends).catch(
-      noting('The new tracked jobs', 'waiting', 'delayed'),
-    ));
+    (await survey
+      .countMissed(name, tracked.missed, ends)
+      .catch(noting('The new tracked jobs', 'waiting', 'delayed')));
   const backlog = tracked?.backlog;
   const rated = backlog ? [...counted, backlog] : counted;
   const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
@@ -201,33 +198,6 @@ async function countTracked(survey: QueueSurvey, queue: string) {
       return undefined;
     throw error;
   }
-}
-
-/**
- * Counts the tracked jobs whose tickets the counts of the partitions have missed. That requires a second request to the
- * owner only if its first response shows unsent tickets, or tickets beyond the end of a count.
- */
-async function countMissed(
-  survey: QueueSurvey,
-  queue: string,
-  first: MissedJobs,
-  ends: readonly PartitionEnd[],
-) {
-  const topics = queueTopicNames(queue);
-  const counted = ends.filter(({ endOffset }) => endOffset >= 0);
-  const countedEnds = new Map(
-    counted.map(({ topic, partition, endOffset }) => [`${partition} ${topic}`, endOffset]),
-  );
-  // These bounds keep out most of the jobs that a busy queue adds and completes between the two responses.
-  const most = { waiting: first.waiting, delayed: first.delayed };
-  for (const { topic, partition, endOffset } of first.written) {
-    const beyond = endOffset - (countedEnds.get(`${partition} ${topic}`) ?? endOffset);
-    most[topic === topics.delayed ? 'delayed' : 'waiting'] += Math.max(0, beyond);
-  }
-  const [of] = survey.partitionsOf(topics.status);
-  if (!of || counted.length === 0 || most.waiting + most.delayed === 0) return most;
-  const second = (await survey.count(of, 'jobs', { topic: of.topic, counted })).missed ?? most;
-  return { waiting: Math.min(most.waiting, second.waiting), delayed: Math.min(most.delayed, second.delayed) };
 }
 
 async function describeDelays(survey: QueueSurvey, topic: string) {

@@ -4,6 +4,7 @@ import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
 import type { QUEUE_PART_APIS, QueuePartKind } from '../../../protocol/messages/describe-queue-parts.ts';
+import type { MissedJobs, PartitionEnd } from '../../../protocol/messages/list-jobs.ts';
 import type { MetadataResponse } from '../../../protocol/messages/metadata.ts';
 import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
 import { queueTopicNames } from '../../queue/names.ts';
@@ -79,6 +80,35 @@ export class QueueSurvey {
     request: RequestOf<(typeof QUEUE_PART_APIS)[Kind]>,
   ): Promise<ResponseOf<(typeof QUEUE_PART_APIS)[Kind]>> {
     return atLeader(this.#calls, of, (leaderId) => this.#batches.send(leaderId, kind, request));
+  }
+
+  /**
+   * Counts the tracked jobs whose tickets the counts of the partitions have missed. That requires a second request to the
+   * owner only if its first response shows unsent tickets, or tickets beyond the end of a count.
+   */
+  async countMissed(
+    queue: string,
+    first: MissedJobs,
+    ends: readonly PartitionEnd[],
+  ): Promise<{ waiting: number; delayed: number }> {
+    const topics = queueTopicNames(queue);
+    const counted = ends.filter(({ endOffset }) => endOffset >= 0);
+    const countedEnds = new Map(
+      counted.map(({ topic, partition, endOffset }) => [`${partition} ${topic}`, endOffset]),
+    );
+    // These bounds keep out most of the jobs that a busy queue adds and completes between the two responses.
+    const most = { waiting: first.waiting, delayed: first.delayed };
+    for (const { topic, partition, endOffset } of first.written) {
+      const beyond = endOffset - (countedEnds.get(`${partition} ${topic}`) ?? endOffset);
+      most[topic === topics.delayed ? 'delayed' : 'waiting'] += Math.max(0, beyond);
+    }
+    const [of] = this.partitionsOf(topics.status);
+    if (!of || counted.length === 0 || most.waiting + most.delayed === 0) return most;
+    const second = (await this.count(of, 'jobs', { topic: of.topic, counted })).missed ?? most;
+    return {
+      waiting: Math.min(most.waiting, second.waiting),
+      delayed: Math.min(most.delayed, second.delayed),
+    };
   }
 
   /** Only a queue that has both records in its dead-letter topic and a removal log needs requests of its own. */

@@ -177,6 +177,7 @@ export interface TopicCounts {
   /** The reason why new jobs are rejected, or empty. */
   readonly shortage: string;
   readonly backlog?: ResponseOf<typeof DescribeJobs>['backlog'];
+  readonly missed?: ResponseOf<typeof DescribeJobs>['missed'];
 }
 
 export class StatusTopic {
@@ -262,10 +263,19 @@ export class StatusTopic {
       workers = 0,
       shortage = '',
       backlog,
+      missed,
     } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
     const byState = (numbers: readonly number[]) =>
       Object.fromEntries(JOB_STATES.map((state, at) => [state, numbers[at] ?? 0])) as JobStateCounts;
-    return { counts: byState(counts), held, claimable: byState(claimable), workers, shortage, backlog };
+    return {
+      counts: byState(counts),
+      held,
+      claimable: byState(claimable),
+      workers,
+      shortage,
+      backlog,
+      missed,
+    };
   }
 
   /** Returns the field of `DescribeJobs`, or undefined if the topic does not exist. */
