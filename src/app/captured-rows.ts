@@ -14,6 +14,8 @@ const DAY = /^\d{4}-\d\d-\d\d$/;
 const APPENDED_TIME = /[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?['"`]/;
 /** A method that returns a part of a `Date` in the local time zone. */
 const LOCAL_GETTER = /\.(?:get(?:FullYear|Month|Date|Day)|toDateString|toLocaleDateString)\(/;
+/** The arguments of a call of `Date` or one of its functions. */
+const DATE_CALL = /\bDate(?:\.\w+)?\([^)]*/g;
 /** A name that a function may read from a row, as in `row.name` or `({ name }) =>`. */
 const FIELD = /(?<=\w\??\.)[A-Za-z_]\w*(?![\w(])|(?<=[{,]\s*)[A-Za-z_]\w*(?=\s*[,}:=])/g;
 /** The text of a `bigint` or a `numeric`. */
@@ -209,7 +211,7 @@ export class RowInspector {
     const isLocal =
       field instanceof Date
         ? field.getTime() === localMs || (field.getTime() === utcMs && showsPreviousDay)
-        : field === text && /\bDate\b/.test(query) && (showsPreviousDay || APPENDED_TIME.test(query));
+        : field === text && isParsedIn(query, column) && (showsPreviousDay || APPENDED_TIME.test(query));
     if (isLocal)
       this.#warn(
         { table: this.#table, column, timeZone: this.#timeZone },
@@ -246,3 +248,6 @@ export class RowInspector {
     }
   }
 }
+
+const isParsedIn = (query: string, column: string): boolean =>
+  query.match(DATE_CALL)?.some((call) => call.includes(column)) ?? false;

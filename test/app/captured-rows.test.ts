@@ -64,6 +64,7 @@ test.each<[string, Schema, string, boolean]>([
   ['America/New_York', UTC_DAY, '({ day }) => day.getUTCMonth()', false],
   ['America/New_York', UTC_DAY, '({ at }) => at.getMonth()', false],
   ['America/New_York', UNCHECKED, '({ day }) => day.slice(0, 7)', false],
+  ['America/New_York', UNCHECKED, '(row) => [row.day, new Date(row.at).getFullYear()]', false],
   ['Europe/Berlin', UTC_DAY, '({ day }) => day.getMonth()', false],
 ])('a date that is read as local time is reported once (%#)', (timeZone, schema, query, isReported) => {
   vi.stubEnv('TZ', timeZone);
