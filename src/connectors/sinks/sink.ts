@@ -278,7 +278,7 @@ export class Sink {
     if (!this.#ports.store.position || from === 'latest' || offset === 0 || !showsWrite(metadata)) return;
     this.#ports.logger.warn(
       { group, topic, partition, offset },
-      'The database has no position for a partition that the group has read, so the sink continues at the offset of the group. That is expected if none of its records was written. If the database was restored from a dump, the table lacks them: stop the sink, and run "odradek groups reset-offsets GROUP --topic TOPIC:PARTITION --to-earliest"',
+      'The database has no position for a partition that the group has read, so the sink continues at the offset of the group. That is expected if none of its records was written. If the table lacks the records of this partition, as after a restore from a dump, stop the sink, and run "odradek groups reset-offsets GROUP --topic TOPIC:PARTITION --to-earliest"',
     );
   }
 
