@@ -12,6 +12,11 @@ interface StartArguments extends NodeArguments {
   readonly pretty: boolean;
 }
 
+/** The part of `programs.ts` that a node uses. */
+interface NodeBundle {
+  node(): Promise<typeof import('./node.ts')>;
+}
+
 /** Runs a node in this process until SIGTERM or SIGINT. */
 export async function startNode(
   { pretty, set, ...sources }: StartArguments,
@@ -21,7 +26,7 @@ export async function startNode(
   collectLessOften();
   const endStart = startWithSmallHeap();
   stayOptimized();
-  const { exports, keepCompiled } = loadProgram<typeof import('./programs.ts')>('odradek', 'node');
+  const { exports, keepCompiled } = loadProgram<NodeBundle>('odradek', 'node');
   const { main } = await exports.node();
   return main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
     onReady?.(ports);
