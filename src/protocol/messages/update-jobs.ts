@@ -147,7 +147,10 @@ export const jobCommand = struct({
   isSerialized: bool().optional(),
   /** For `start`, the longest postponement that the verdict `early` may ask for. Workers of earlier releases omit it. */
   delayMs: int64().optional(),
-  /** For `rerun` and the `clean` of one job: its `addedAt`, or 0 for any. Owners of earlier releases ignore that. */
+  /**
+   * For `rerun` and the `clean` of one job: its `addedAt`. For the `clean` of a state: the latest `finishedAt` of the
+   * tracked jobs to remove. 0 means any. Owners of earlier releases ignore both.
+   */
   dueAt: int64().optional(),
   /** The record's tracking header. A worker of an earlier release sends it only with `start`. */
   tracking: string(1024).optional(),

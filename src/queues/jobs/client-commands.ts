@@ -136,8 +136,10 @@ export class ClientCommands {
       return job.isFinished && (store.isNeeded(job) || job.unsent) ? [] : [job];
     }
     const [state, isHeld] = [text as JobState, text === HELD_JOBS];
+    const isTooRecent = ({ unsent, finishedAt = 0 }: TrackedJob) =>
+      unsent !== undefined || (command.dueAt > 0 && finishedAt > command.dueAt);
     const mustStay = (entry: Entry) =>
-      isFinal(state) && (store.isNeeded({ token: entry.value }) || store.jobOf(entry).unsent !== undefined);
+      isFinal(state) && (store.isNeeded({ token: entry.value }) || isTooRecent(store.jobOf(entry)));
     const earlier = this.#searches.get(command);
     const found =
       earlier?.found.filter((entry) => store.indexes[state].has(entry.key) && !mustStay(entry)) ?? [];

@@ -1,9 +1,10 @@
 /** A caller that has seen a job fail finds its dead letter, although that is written later. */
 
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { AdminCalls } from '../../../src/client/admin/calls.ts';
 import { TrackedRemoval } from '../../../src/client/admin/queues/tracked-removal.ts';
 import { type Queue, UnrecoverableError } from '../../../src/client/index.ts';
+import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
 import { never, simulatedQueue } from './simulated-queue.ts';
 
 const FAILURES: Record<string, (queue: Queue) => Promise<unknown>> = {
@@ -77,4 +78,33 @@ test('an open transaction neither fails a list nor delays the removal of an olde
   const startMs = world.nowMs;
   expect((await run(removal.until('failed', Number.POSITIVE_INFINITY).next())).value).toEqual(['one']);
   expect(world.nowMs - startMs).toBeLessThan(1_000);
+});
+
+test('a job that fails during a clean keeps both its record and its dead letter', async () => {
+  const { queue, run, work, sleep } = await simulatedQueue(3);
+  work(() => Promise.reject(new UnrecoverableError('bad')));
+  const fail = (jobId: string) =>
+    queue
+      .add(jobId, { jobId })
+      .then(() => queue.waitForJob(jobId))
+      .catch(() => {});
+  await run(fail('early'));
+  const { clean } = StatusTopic.prototype;
+  const spy = vi.spyOn(StatusTopic.prototype, 'clean').mockImplementationOnce(async function (
+    this: StatusTopic,
+    ...args
+  ) {
+    await fail('late');
+    await sleep(500);
+    return await clean.apply(this, args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const left = async () => [
+    (await queue.listJobs({ state: 'failed' })).jobs.map(({ id }) => id),
+    (await queue.deadLetters.list()).letters.map(({ id }) => id),
+  ];
+  expect(await run(queue.clean({ state: 'failed' }))).toEqual({ count: 1 });
+  expect(await run(left())).toEqual([['late'], ['late']]);
+  expect(await run(queue.clean({ state: 'failed' }))).toEqual({ count: 1 });
+  expect(await run(left())).toEqual([[], []]);
 });

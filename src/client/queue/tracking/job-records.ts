@@ -162,16 +162,26 @@ export class JobRecords<V, R> {
     const topic = this.#topic;
     const untilMs =
       olderThanMs > 0 ? this.#queue.cluster.runtime.clock.wallMs() - olderThanMs : Number.POSITIVE_INFINITY;
-    if (state === 'failed') await awaitPendingLetters(this.#calls, this.#queue.name);
     const { counts, claimable, backlog } = await topic.count();
+    const removesEach = state === 'failed' && this.#plain && backlog;
+    // The jobs are listed first, so that each of them has its dead letter after the wait.
+    const failed =
+      state === 'failed' && !removesEach && counts.failed > 0
+        ? await this.#listFailed(olderThanMs)
+        : undefined;
+    if (state === 'failed') await awaitPendingLetters(this.#calls, this.#queue.name);
     let count = 0;
-    if (state === 'failed' && this.#plain && backlog) {
+    if (removesEach) {
       for await (const ids of new TrackedRemoval(this.#calls, this.#queue.name).until(state, untilMs))
         count += ids.length;
       count += await topic.cleanClaimable(state, claimable.failed, untilMs);
     } else {
-      if (state === 'failed' && counts.failed > 0) await this.#purgeLetters(olderThanMs);
-      count = await topic.clean(state, olderThanMs, counts[state]);
+      // The dead letters go first, so that a repeated call finds whatever an interrupted one has left.
+      for (const [queue, own] of failed?.tokens ?? [])
+        await removeDeadLetters(this.#calls, queue, 'purge', 'all', {}, own);
+      // A job that has failed since would lose its record, but keep its dead letter. An age excludes it anyway.
+      const finishedByMs = olderThanMs === 0 ? failed?.lastFinishedAt : undefined;
+      count = await topic.clean(state, olderThanMs, counts[state], finishedByMs);
     }
     if (this.#plain)
       for await (const jobs of this.#plain.until(state, untilMs))
@@ -462,8 +472,11 @@ export class JobRecords<V, R> {
     return undefined;
   }
 
-  /** The dead letters go first, so that a repeated call finds whatever an interrupted one has left. */
-  async #purgeLetters(olderThanMs: number): Promise<void> {
+  /** Returns the tokens of the failed jobs by queue, and the time of the latest failure. */
+  async #listFailed(
+    olderThanMs: number,
+  ): Promise<{ tokens: Map<string, Set<string>>; lastFinishedAt: number }> {
+    let lastFinishedAt = 0;
     const beforeMs = this.#queue.cluster.runtime.clock.wallMs() - olderThanMs;
     const tokens = new Map<string, Set<string>>();
     for (let from: string | null | undefined = null; from !== undefined; ) {
@@ -476,9 +489,10 @@ export class JobRecords<V, R> {
       const old = page.statuses.filter(({ finishedAt = 0 }) => olderThanMs === 0 || finishedAt <= beforeMs);
       for (const { queue, tracking } of old.filter((status) => !isClaimable(status)))
         tokens.set(queue, (tokens.get(queue) ?? new Set<string>()).add(tracking.token));
+      for (const { finishedAt = 0 } of old) lastFinishedAt = Math.max(lastFinishedAt, Math.ceil(finishedAt));
       from = old.length < page.statuses.length ? undefined : page.next;
     }
-    for (const [queue, own] of tokens) await removeDeadLetters(this.#calls, queue, 'purge', 'all', {}, own);
+    return { tokens, lastFinishedAt };
   }
 }
 

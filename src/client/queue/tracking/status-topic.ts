@@ -322,9 +322,19 @@ export class StatusTopic {
     }
   }
 
-  /** Removes jobs until none is left. `expected` bounds the work, because new jobs may keep arriving. */
-  async clean(state: string, olderThanMs: number, expected: number): Promise<number> {
-    const command = { type: JOB_COMMAND.clean, id: '', token: '', text: state, delayMs: olderThanMs };
+  /**
+   * Removes jobs until none is left. `expected` bounds the work, because new jobs may keep arriving.
+   * @param finishedByMs spares the tracked jobs that have finished later, unless it is 0
+   */
+  async clean(state: string, olderThanMs: number, expected: number, finishedByMs = 0): Promise<number> {
+    const command = {
+      type: JOB_COMMAND.clean,
+      id: '',
+      token: '',
+      text: state,
+      delayMs: olderThanMs,
+      dueAt: finishedByMs,
+    };
     let count = 0;
     for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last) {
       const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
