@@ -25,7 +25,10 @@ export function runningMainJob(callers: number) {
   return async (contender: Contender): Promise<Record<Peer, number>> => {
     const best = async (name: ClientName, bootstrap = contender.bootstrap): Promise<number> => {
       const command = clientCommand(name, 'main-job.mjs');
-      if (!command) throw new Error(`${name} cannot be installed`);
+      if (!command) {
+        console.warn(`${name} cannot be installed, so its rows have no result`);
+        return Number.NaN;
+      }
       const [node, ...args] = command;
       let rate = 0;
       for (const settings of SETTINGS[name])
