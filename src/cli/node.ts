@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { EDITION } from '../platform/editions.ts';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
-import { growHeapWithLoad } from '../platform/process/v8-flags.ts';
+import { limitYoungGeneration } from '../platform/process/v8-flags.ts';
 import { sleep } from '../platform/time/retry.ts';
 import type { NodeConfig } from '../server/config/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
@@ -86,7 +86,7 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
     const ports = { main: node.port, kafka: node.kafkaPort, registry: await serveRegistry(node) };
     const ready = args.isDevelopment ? untilServing(node, joined) : joined;
     // `onReady` stores the code cache, which is valid only under the V8 flags of the start.
-    await Promise.race([ready.then(() => onReady(ports)).then(growHeapWithLoad), stopped]);
+    await Promise.race([ready.then(() => onReady(ports)).then(limitYoungGeneration), stopped]);
   } catch (error) {
     if (!wasStopped(error)) {
       // Exit explicitly, because the node's remaining timers and connections would keep the process alive.

@@ -1,10 +1,5 @@
 import { parseArgs } from 'node:util';
-import {
-  collectLessOften,
-  optimizeSooner,
-  startWithSmallHeap,
-  stayOptimized,
-} from '../platform/process/v8-flags.ts';
+import { optimizeSooner, startWithSmallHeap, stayOptimized } from '../platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { NodeArguments, NodePorts } from './node.ts';
 
@@ -23,7 +18,6 @@ export async function startNode(
   onReady?: (ports: NodePorts) => void,
 ): Promise<void> {
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
-  collectLessOften();
   const endStart = startWithSmallHeap();
   stayOptimized();
   const { exports, keepCompiled } = loadProgram<NodeBundle>('odradek', 'node');

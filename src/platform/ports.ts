@@ -528,8 +528,6 @@ export interface Platform {
   readonly startCompressionThread?: () => BackgroundThread;
   /** Cheap enough to call for every request. Omitted in simulations. */
   readonly threadLoad?: () => ThreadLoad;
-  /** Trades CPU time for a smaller heap, or ends that. Omitted unless the node has its process to itself. */
-  readonly limitHeapGrowth?: (isLimited: boolean) => void;
   /** The file descriptor limit of the process, if known. */
   readonly openFilesMax?: number | undefined;
   /**

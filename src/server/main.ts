@@ -9,7 +9,6 @@ import { nodePlatform } from '../platform/node-platform.ts';
 import { startBackgroundThread } from '../platform/process/background-thread.ts';
 import { nodeMemory } from '../platform/process/memory.ts';
 import { packageRoot } from '../platform/process/package.ts';
-import { limitHeapGrowth } from '../platform/process/v8-flags.ts';
 import { Slabs } from '../platform/slabs.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
@@ -72,7 +71,6 @@ export async function createNode(
     meter,
     slabs,
     lockDirectory,
-    limitHeapGrowth,
     startCompressionThread: () => startBackgroundThread(`${packageRoot}/dist/compression/thread.js`),
     objectStore: await openTieredStore(config.tieredStorage, {
       ...platform,

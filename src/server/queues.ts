@@ -30,7 +30,7 @@ const PEER_TIMEOUT_MS = 3000;
 /** The public members of the node. */
 interface Node {
   readonly config: NodeConfig;
-  readonly platform: Pick<Platform, 'disk' | 'limitHeapGrowth'>;
+  readonly platform: Pick<Platform, 'disk'>;
   readonly erasure: Erasure | undefined;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
@@ -104,7 +104,6 @@ export function createQueues(
     bytesMax: config.limits.trackedJobsBytesMax,
     erasure,
     disk: platform.disk,
-    limitHeapGrowth: platform.limitHeapGrowth,
     spareDiskBytes: () => logs.spareBytes,
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
     hasLease: () => lifecycle.sessionAgeMs < leaseMs,

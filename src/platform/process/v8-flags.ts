@@ -1,32 +1,32 @@
 /** The V8 flags that nodes, mirrors and sinks set. docs/internals/tuning.md has the measurements. */
 
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { CollectionRate, type HeapGrowth } from './heap-growth.ts';
 
 const SHORT_START_MS = 3000;
 const DEAD_BUFFER_BYTES_MAX = 2 * 2 ** 20;
-
-// The flags belong to the process, and so does the state that they are derived from.
-let growth: HeapGrowth = { young: true, old: true };
-let isGrowthLimited = false;
+/** A semi-space doubles when it grows, so it ends at 8 MiB. */
+const GROWING_SEMI_SPACE_BYTES_MAX = 6 * 2 ** 20;
 
 /**
- * Lets the heap grow to four times its live size before the next full garbage collection. V8 also counts network and
- * disk buffers, so by default it collects a broker's small heap after every few megabytes of records. This saves
- * about a quarter of the CPU time under load.
+ * Lets the heap grow to four times its live size before the next full garbage collection. V8 also counts network
+ * buffers, so by default it collects the small heap of a mirror or restore after every few megabytes of records.
  */
 export function collectLessOften(): void {
   setFlagsFromString('--heap-growing-percent=300');
 }
 
 /**
- * Keeps the young generation at its initial size until `growHeapWithLoad` decides. Most objects of a start survive,
- * which would grow it for as long as there is any load. The initial size of Node.js 20 is too small for that.
- * A long recovery gets a larger heap. Call the result when the start ends: it restores the flags for the code cache.
+ * Lets a node's heap grow by half between full garbage collections, at any load. Record bytes are pooled, so they
+ * cause no collections.
+ *
+ * The young generation keeps its initial size during a short start, because most objects of a start survive, which
+ * would grow it. The initial size of Node.js 20 is too small for that. Call the result when the start ends: it
+ * restores the flags for the code cache.
  */
 export function startWithSmallHeap(): () => void {
+  setFlagsFromString('--heap-growing-percent=50');
   if (Number.parseInt(process.versions.v8, 10) < 12) return () => {};
   setYoungGrowth(false);
   const timer = setTimeout(() => setYoungGrowth(true), SHORT_START_MS).unref();
@@ -37,37 +37,18 @@ export function startWithSmallHeap(): () => void {
 }
 
 /**
- * Lets the heap grow only while garbage collections are frequent. Otherwise even a light load eventually fills both
- * generations to their maximum, which doubles a node's memory.
+ * Has the effect of `--max-semi-space-size=8`, which V8 accepts only on the command line. On Node.js 24, even a light
+ * load would otherwise grow the young generation to 128 MiB.
  */
-export function growHeapWithLoad(): void {
-  const rate = new CollectionRate(performance.now());
-  new PerformanceObserver((list) => {
-    for (const entry of list.getEntries()) {
-      const { kind } = (entry as typeof entry & { detail: NodeGCPerformanceDetail }).detail;
-      const isFull = kind === constants.NODE_PERFORMANCE_GC_MAJOR;
-      if (!isFull && kind !== constants.NODE_PERFORMANCE_GC_MINOR) continue;
-      const next = rate.add(isFull ? 'full' : 'young', entry.startTime);
-      if (next) setGrowth(next);
-    }
-  }).observe({ type: 'gc' });
-  setGrowth({ young: false, old: false });
-}
-
-/**
- * Keeps both generations small, whatever the load. Jobs that are added in bulk survive collections, which makes V8
- * grow the heap. Their garbage would then be most of the memory that a backlog costs.
- */
-export function limitHeapGrowth(isLimited: boolean): void {
-  isGrowthLimited = isLimited;
-  setGrowth(growth);
-}
-
-/** Also sets unchanged flags, because starting a worker thread can reset the growth factor. */
-function setGrowth(next: HeapGrowth): void {
-  growth = next;
-  setFlagsFromString(`--heap-growing-percent=${next.old && !isGrowthLimited ? 300 : 30}`);
-  setYoungGrowth(next.young && !isGrowthLimited);
+export function limitYoungGeneration(): void {
+  // V8 shrinks the generation of an idle process, and a new worker thread resets the flag, so each collection checks it.
+  const check = () => {
+    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
+    const bytes = young ? young.space_used_size + young.space_available_size : 0;
+    setYoungGrowth(bytes <= GROWING_SEMI_SPACE_BYTES_MAX);
+  };
+  new PerformanceObserver(check).observe({ type: 'gc' });
+  check();
 }
 
 function setYoungGrowth(mayGrow: boolean): void {

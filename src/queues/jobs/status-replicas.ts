@@ -1,6 +1,6 @@
 /** The job stores of all status topics of which this node has a replica, and the room that they share. */
 
-import type { Platform, Sample, Timer } from '../../platform/ports.ts';
+import type { Sample, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import { sampleBacklog } from './claims/statistics.ts';
@@ -11,8 +11,6 @@ import { StatusReplica } from './store/status-replica.ts';
 
 /** A follower's store is at most about this much older than its log. */
 const FOLLOW_MS = 250;
-/** If the stores grow by this much between two ticks, jobs are being added in bulk for about this many more. */
-const BULK = { bytes: 2 ** 20, ticks: 40 };
 /** The stores whose erasure may read pages in one tick. */
 const ERASING_MAX = 4;
 const UNRENEWED =
@@ -28,7 +26,6 @@ export interface ReplicaOptions {
   readonly bytesMax: number;
   /** The free disk space above the reserve at which logs reject appends. */
   spareDiskBytes(): number;
-  readonly limitHeapGrowth: Platform['limitHeapGrowth'];
 }
 
 export class StatusReplicas {
@@ -37,8 +34,6 @@ export class StatusReplicas {
   readonly #replicas = new Map<string, StatusReplica | undefined>();
   #timer: Timer | undefined;
   #isClosed = false;
-  #usedBytes = 0;
-  #bulkTicksLeft = 0;
 
   constructor(host: JobHost & ReplicaOptions) {
     this.#host = host;
@@ -154,11 +149,5 @@ export class StatusReplicas {
         replica.maintain(true);
       });
     }
-    const usedBytes = this.#open.reduce((sum, { trees }) => sum + trees.usedBytes, 0);
-    const wasBulk = this.#bulkTicksLeft-- > 0;
-    if (usedBytes - this.#usedBytes >= BULK.bytes) this.#bulkTicksLeft = BULK.ticks;
-    if (!this.#timer) this.#bulkTicksLeft = 0;
-    if (wasBulk !== this.#bulkTicksLeft > 0) this.#host.limitHeapGrowth?.(!wasBulk);
-    this.#usedBytes = usedBytes;
   }
 }
