@@ -53,6 +53,8 @@ export class PageFile {
   readonly #released: number[] = [];
   readonly #spareNumbers: number[] = [];
   #readingAhead: Promise<void> | undefined;
+  /** The pages of the last read-ahead. If reading one is slow, the machine is busy, and repeating that would not help. */
+  #readAheadNumbers: readonly number[] = [];
 
   constructor(host: PageFileHost) {
     this.#host = host;
@@ -90,7 +92,8 @@ export class PageFile {
     const startMs = clock.monotonicMs();
     const page = this.#read(number, parent.childGeneration(index));
     const isSequential = index === 0 || this.#table.has(parent.childNumber(index - 1));
-    if (isSequential && clock.monotonicMs() - startMs > CACHED_READ_MS_MAX)
+    const isSlow = clock.monotonicMs() - startMs > CACHED_READ_MS_MAX;
+    if (isSequential && isSlow && !this.#readAheadNumbers.includes(number))
       this.#readAhead(parent, index + 1);
     return page;
   }
@@ -215,6 +218,7 @@ export class PageFile {
     if (this.#readingAhead || !file) return;
     const length = Math.min(READ_AHEAD_PAGES, parent.count - start);
     const wanted = Array.from({ length }, (_, at) => ({ number: parent.childNumber(start + at) }));
+    this.#readAheadNumbers = [parent.childNumber(start - 1), ...wanted.map(({ number }) => number)];
     const runs = runsOf(
       wanted.filter(({ number }) => !this.#table.has(number)),
       READ_AHEAD_PAGES,

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 /** Compares trees with sorted arrays, through checkpoints, power losses and corruption. */
 
 import * as fc from 'fast-check';
@@ -162,6 +163,22 @@ test.each([
   using read = vi.spyOn(methods, 'read');
   store.tree('t').at(0);
   expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBe(pages * PAGE_BYTES);
+});
+
+test('on a busy machine, where every read is slow, no page is read ahead twice', async () => {
+  const { disk, methods } = await filled(2_000);
+  let reads = 0;
+  const store = newTrees({ disk, clock: { monotonicMs: () => reads++ } });
+  await store.open(accept);
+  using read = vi.spyOn(methods, 'read');
+  for (let index = 0; index < 2_000; index++) {
+    store.tree('t').at(index);
+    await Promise.all(read.mock.results.map(({ value }) => value));
+    await setImmediate();
+  }
+  expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBeLessThanOrEqual(
+    store.usedBytes,
+  );
 });
 
 test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in the file', async (seed) => {
