@@ -11,8 +11,11 @@ import { areClose, collect, type Slice } from './read-ahead.ts';
 
 /** A pass collects this many times the jobs that were listed before, which bounds the waste if the client stops. */
 const AHEAD_FACTOR = 16;
-const JOBS_MAX = 64_000;
-const BYTES_MAX = 16 * 2 ** 20;
+/** A pass may keep this much for each record that the node's limit allows. The index needs about eight times that. */
+const BYTES_PER_ALLOWED_RECORD = 7;
+const BYTES = { min: 16 * 2 ** 20, max: 64 * 2 ** 20 };
+/** Bounds the number of jobs in a pass if they are small. */
+const JOB_BYTES_MIN = 256;
 const IDLE_MS = 5_000;
 
 interface Listing {
@@ -25,11 +28,13 @@ interface Listing {
 
 export class ListAhead {
   readonly #timers: Timers;
+  readonly #bytesMax: number;
   #listing: Listing | undefined;
   #expiry: Timer | undefined;
 
-  constructor(timers: Timers) {
+  constructor(timers: Timers, delayedRecordsMax: number) {
     this.#timers = timers;
+    this.#bytesMax = Math.min(Math.max(BYTES.min, BYTES_PER_ALLOWED_RECORD * delayedRecordsMax), BYTES.max);
   }
 
   /** Returns a page's records by offset. The index has selected them, so a copy is never stale. */
@@ -43,7 +48,8 @@ export class ListAhead {
     // A first page, which the console polls, must not displace a long list.
     if (!continued && known?.slice) return await log.read(offsets);
     const sorted = Float64Array.from(offsets).sort();
-    const slice = continued && (areClose(sorted) ? continued.slice : sliceFor(continued, more));
+    const slice =
+      continued && (areClose(sorted) ? continued.slice : sliceFor(continued, more, this.#bytesMax));
     this.clear();
     const listing = more && { log, next: more, listed: (continued?.listed ?? 0) + offsets.length, slice };
     this.#listing = listing;
@@ -66,11 +72,12 @@ export class ListAhead {
 function sliceFor(
   { log, next: after, listed, slice }: Listing,
   pageEnd: DuePosition | undefined,
+  bytesMax: number,
 ): Slice | undefined {
   if (!pageEnd || (slice && compareDue(pageEnd, slice.last) <= 0)) return slice;
-  const count = Math.min(AHEAD_FACTOR * listed, JOBS_MAX);
-  const { offsets, more } = log.index.tables.job.page(after, { count, bytes: BYTES_MAX });
+  const count = Math.min(AHEAD_FACTOR * listed, Math.floor(bytesMax / JOB_BYTES_MIN));
+  const { offsets, more } = log.index.tables.job.page(after, { count, bytes: bytesMax });
   // After a failure, the page reads its records itself and reports the error.
-  const batch = collect(log, Float64Array.from(offsets).sort(), BYTES_MAX).catch(() => undefined);
+  const batch = collect(log, Float64Array.from(offsets).sort(), bytesMax).catch(() => undefined);
   return { after, last: more ?? { dueMs: Infinity, offset: Infinity }, batch };
 }

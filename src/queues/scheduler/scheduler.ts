@@ -104,7 +104,7 @@ export class Scheduler {
       logger: boundedLogger(logger, clock),
       isolationOf: (topicId) => this.#topics.isolationOf(topicId, 'scheduler'),
     };
-    this.#listAhead = new ListAhead(options.timers);
+    this.#listAhead = new ListAhead(options.timers, options.delayedRecordsMax);
     this.#topics = new LedTopics(this.#host, {
       tickMs: TICK_MS,
       includes: ({ config }) => Boolean(config.delay),
