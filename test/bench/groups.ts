@@ -1,7 +1,7 @@
 /**
  * `make bench ONLY=groups`: measures the group coordinator's capacity on three nodes. First, consumers commit
- * 50 offsets per request. Then many groups send heartbeats at Kafka's default interval while an admin client
- * repeatedly changes a config.
+ * one offset per request, and then 50. Then many groups send heartbeats at Kafka's default interval while an admin
+ * client repeatedly changes a config. Last, they send heartbeats without a pause. Each rate follows a warm-up.
  */
 import { readFileSync } from 'node:fs';
 import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
@@ -23,12 +23,15 @@ import { temporaryCluster } from './temporary-cluster.ts';
 
 const CONSUMERS = 100;
 const PARTITIONS = 50;
-const COMMIT_MS = 5000;
+const SATURATED_MS = 5000;
 const GROUPS = Number(process.argv[2] ?? 1000);
 const MEMBERS = 10;
 const HEARTBEAT_MS = 3000;
 const BEAT_MS = 12_000;
 const LINKS = 50;
+/** A connection has 64 requests in flight. A member whose join waited behind them would miss its group's generation. */
+const JOINING_GROUPS = 5 * LINKS;
+const UNPAUSED_MEMBERS = 1000;
 const CLOCK_TICKS_PER_S = 100;
 const GOALS = { commits: 50_000, core: 0.3, changeMs: 10 };
 
@@ -42,8 +45,11 @@ const { leaderId } = await admin.describeQuorum();
 const coordinator = cluster.node(leaderId);
 const links = Array.from({ length: LINKS }, () => linkTo(cluster.bootstrap.split(',')[leaderId - 1] ?? ''));
 
-const committed = await commit();
+const single = await commit(1);
+const committed = await commit(PARTITIONS);
 const beaten = await beat();
+console.log(`${CONSUMERS} consumers, one offset a request: ${Math.round(single.perSecond)} commits/s`);
+console.log(`  at ${(100 * single.core).toFixed(0)} % of a core of the coordinator's node`);
 console.log(
   `${CONSUMERS} consumers, ${PARTITIONS} offsets a request: ${Math.round(committed.perSecond)} offsets/s`,
 );
@@ -56,6 +62,9 @@ console.log(
   `  meanwhile, a change of the metadata took ${beaten.p50Ms.toFixed(1)} ms, p99 ${beaten.p99Ms.toFixed(1)} ms`,
 );
 console.log(`  without them ${beaten.idleP50Ms.toFixed(1)} ms, p99 ${beaten.idleP99Ms.toFixed(1)} ms`);
+console.log(
+  `Without a pause: ${Math.round(beaten.unpaused.perSecond)} heartbeats/s at ${(100 * beaten.unpaused.core).toFixed(0)} % of a core`,
+);
 console.log(`goals: ${GOALS.commits} offsets/s, ${100 * GOALS.core} % of a core, p99 ${GOALS.changeMs} ms`);
 process.exit(committed.perSecond >= GOALS.commits && beaten.core - beaten.idleCore <= GOALS.core ? 0 : 1);
 
@@ -76,11 +85,11 @@ function coordinatorSeconds(): number {
   return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_S;
 }
 
-async function commit(): Promise<{ perSecond: number; core: number }> {
+async function commit(offsets: number): Promise<{ perSecond: number; core: number }> {
   const topicId = topic?.topicId ?? '';
   let offset = 0;
   const round = async (consumer: number) => {
-    const partitions = Array.from({ length: PARTITIONS }, (_, partitionIndex) => ({
+    const partitions = Array.from({ length: offsets }, (_, partitionIndex) => ({
       partitionIndex,
       committedOffset: offset++,
       committedLeaderEpoch: -1,
@@ -91,25 +100,33 @@ async function commit(): Promise<{ perSecond: number; core: number }> {
     const response = await ask(consumer, OffsetCommit, { ...ids, generationIdOrMemberEpoch: -1, topics });
     check(response.topics[0]?.partitions[0]);
   };
-  await Promise.all(Array.from({ length: CONSUMERS }, (_, consumer) => round(consumer)));
-  const startMs = performance.now();
-  const startSeconds = coordinatorSeconds();
-  let done = 0;
-  await Promise.all(
-    Array.from({ length: CONSUMERS }, async (_, consumer) => {
-      while (performance.now() < startMs + COMMIT_MS) {
-        await round(consumer);
-        done += PARTITIONS;
-      }
-    }),
-  );
-  const seconds = (performance.now() - startMs) / 1000;
-  return { perSecond: done / seconds, core: (coordinatorSeconds() - startSeconds) / seconds };
+  const { perSecond, core } = await saturate(CONSUMERS, round);
+  return { perSecond: perSecond * offsets, core };
+}
+
+/** Each caller repeats a request. Returns the requests per second of the second half of the time. */
+async function saturate(callers: number, request: (caller: number) => Promise<void>) {
+  const run = async () => {
+    const [startMs, startSeconds] = [performance.now(), coordinatorSeconds()];
+    let done = 0;
+    const repeat = async (caller: number) => {
+      for (; performance.now() < startMs + SATURATED_MS; done++) await request(caller);
+    };
+    await Promise.all(Array.from({ length: callers }, (_, caller) => repeat(caller)));
+    const seconds = (performance.now() - startMs) / 1000;
+    return { perSecond: done / seconds, core: (coordinatorSeconds() - startSeconds) / seconds };
+  };
+  await run();
+  return await run();
 }
 
 async function beat() {
   const idle = await changes(5000);
-  const members = (await Promise.all(Array.from({ length: GROUPS }, (_, group) => settle(group)))).flat();
+  const members: Awaited<ReturnType<typeof settle>> = [];
+  for (let first = 0; first < GROUPS; first += JOINING_GROUPS) {
+    const length = Math.min(JOINING_GROUPS, GROUPS - first);
+    members.push(...(await Promise.all(Array.from({ length }, (_, at) => settle(first + at)))).flat());
+  }
   let beats = 0;
   let isOver = false;
   const beating = members.map(async ({ at, ...member }, rank) => {
@@ -126,8 +143,13 @@ async function beat() {
   const perSecond = ((beats - before) / BEAT_MS) * 1000;
   isOver = true;
   await Promise.all(beating);
+  let next = 0;
+  const unpaused = await saturate(UNPAUSED_MEMBERS, async () => {
+    const { at, ...member } = members[next++ % members.length] as (typeof members)[number];
+    check(await ask(at, Heartbeat, member));
+  });
   const { core: idleCore, p50Ms: idleP50Ms, p99Ms: idleP99Ms } = idle;
-  return { ...busy, idleCore, idleP50Ms, idleP99Ms, perSecond };
+  return { ...busy, idleCore, idleP50Ms, idleP99Ms, perSecond, unpaused };
 }
 
 /** All members of one group join, and fetch their assignment. */
@@ -150,9 +172,10 @@ async function settle(group: number) {
       protocolType: 'consumer',
       protocols: [{ name: 'none', metadata }],
     });
+  // The group waits for the members that have been given an id (KIP-394).
+  const named = await Promise.all(Array.from({ length: MEMBERS }, () => join('')));
   return await Promise.all(
-    Array.from({ length: MEMBERS }, async () => {
-      const { memberId } = await join('');
+    named.map(async ({ memberId }) => {
       const joined = await join(memberId);
       check(joined);
       const member = { groupId, memberId, groupInstanceId: null, generationId: joined.generationId };

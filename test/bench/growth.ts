@@ -5,6 +5,9 @@
  * CPU time, peak memory and bytes read (from files and sockets) are sums over the node, the client and any command. The
  * stall is the longest turn of any of their event loops, in CPU time and to within 10 ms. The exit status is 1 if a
  * case fails, or if the CPU time or the bytes of a step grow faster than they should.
+ *
+ * Two of the node's limits are lowered, so that both sizes exceed them. Otherwise the usual size would be read from
+ * memory and the large one from disk, and a restart would scan less than its limit at the usual size.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,6 +35,10 @@ const COLUMNS = [
   ['readBytes', 'Read, MB', 1e6],
   ['stallMs', 'Stall, ms', 1],
 ] as const;
+const SMALL_BUFFERS = {
+  ODRADEK_LIMITS_TAIL_CACHE_BYTES_MAX: `${2 ** 18}`,
+  ODRADEK_LIMITS_RECOVERY_SCAN_BYTES: `${2 ** 20}`,
+};
 const TRIAL_TIMEOUT_MS = 180_000;
 
 const { values } = parseArgs({
@@ -57,6 +64,7 @@ async function stepsOf(name: string, size: number, dir: string): Promise<Step[]>
   const child = fork(process.argv[1], ['--parts', name, '--size', `${size}`], {
     env: {
       ...process.env,
+      ...SMALL_BUFFERS,
       GROWTH_SAMPLES: join(dir, 'samples'),
       NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} ${probe}`,
     },

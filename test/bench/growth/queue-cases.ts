@@ -80,7 +80,10 @@ export const QUEUE_CASES: Readonly<Record<string, Case>> = {
     async run(trial) {
       const queue = queueOf(trial);
       const children = range(trial.size).map(() => ({ value: VALUE }));
-      await trial.measure('add', 'linear', () => queue.addFlow({ value: VALUE, children }));
+      // The lookup waits for the key index, which is otherwise built during this step or the next.
+      await trial.measure('add', 'linear', async () =>
+        queue.getJob((await queue.addFlow({ value: VALUE, children })).id),
+      );
       await trial.measure('work', 'linear', () => work(queue, trial.size + 1));
     },
   },
