@@ -7,9 +7,14 @@
  * someone does not release is garbage-collected normally, so error paths and rare readers need not release it.
  */
 
-/** The maximum total size of idle buffers in the pool, enough for several consumers that catch up at once. */
-const FREE_BYTES_MAX = 16 * 2 ** 20;
-const FREE_SLABS_MAX = 64;
+/**
+ * The total size of the free slabs that a pool keeps. The first is enough for several consumers that catch up at once,
+ * and the second for the fetches of a follower with many busy partitions.
+ */
+const FREE_BYTES = { idle: 16 * 2 ** 20, busy: 64 * 2 ** 20 };
+/** Free slabs may use this share of a node's memory, within those sizes. */
+const MEMORY_SHARE = 1 / 32;
+const FREE_SLABS_MAX = 256;
 /** The number of slab sizes from one power of two to the next. The tail cache counts the unused part of a slab too. */
 const SIZES_PER_DOUBLING = 4;
 const POISON_BYTE = 0xdb;
@@ -18,6 +23,8 @@ interface SlabOptions {
   /** Overwrites released slabs, so that tests detect use after release. */
   readonly poisonsReleased?: boolean;
   readonly allocate?: (bytes: number) => ArrayBuffer;
+  /** The memory of the node. With enough of it, the pool grows under load, and `shrinkIfIdle` must be called. */
+  readonly memoryBytes?: number;
 }
 
 interface Loan {
@@ -35,9 +42,17 @@ export class Slabs {
   readonly #holders = new WeakSet<Uint8Array>();
   /** Free slabs are reused in LIFO order, since the latest may still be in the CPU cache. */
   readonly #free: ArrayBufferLike[] = [];
+  readonly #freeBytesMax: number;
   #freeBytes = 0;
+  /** The bytes that were acquired since the last call of `shrinkIfIdle`. */
+  #acquiredBytes = 0;
 
-  constructor({ poisonsReleased = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
+  constructor({
+    poisonsReleased = false,
+    allocate = (bytes) => new ArrayBuffer(bytes),
+    memoryBytes = 0,
+  }: SlabOptions = {}) {
+    this.#freeBytesMax = Math.min(Math.max(FREE_BYTES.idle, memoryBytes * MEMORY_SHARE), FREE_BYTES.busy);
     this.#allocate = allocate;
     this.#poisonsReleased = poisonsReleased;
   }
@@ -46,6 +61,7 @@ export class Slabs {
   acquire(bytes: number): Uint8Array {
     const fits = ({ byteLength }: ArrayBufferLike): boolean => byteLength >= bytes && byteLength < 2 * bytes;
     const slab = this.#take(this.#free.findLastIndex(fits)) ?? this.#allocate(slabBytesFor(bytes));
+    this.#acquiredBytes += bytes;
     this.#loans.set(slab, { holders: 0, isMessage: false });
     return new Uint8Array(slab, 0, bytes);
   }
@@ -98,12 +114,18 @@ export class Slabs {
     if (loan.holders === 0 || (this.#holders.delete(view) && --loan.holders === 0)) this.#return(buffer);
   }
 
+  /** Leaves the slabs that only a past load has needed to the garbage collector. Call it every few seconds. */
+  shrinkIfIdle(): void {
+    while (this.#acquiredBytes < FREE_BYTES.idle && this.#freeBytes > FREE_BYTES.idle) this.#take(0);
+    this.#acquiredBytes = 0;
+  }
+
   #return(slab: ArrayBufferLike): void {
     this.#loans.delete(slab);
     if (this.#poisonsReleased) new Uint8Array(slab).fill(POISON_BYTE);
     this.#free.push(slab);
     this.#freeBytes += slab.byteLength;
-    while (this.#freeBytes > FREE_BYTES_MAX || this.#free.length > FREE_SLABS_MAX) this.#take(0);
+    while (this.#freeBytes > this.#freeBytesMax || this.#free.length > FREE_SLABS_MAX) this.#take(0);
   }
 
   #take(index: number): ArrayBufferLike | undefined {

@@ -53,7 +53,7 @@ export async function createNode(
   await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
   setCodecLoader(nodeCodecs(logger));
   const meter = new PrometheusMeter(nodeClock);
-  const slabs = new Slabs();
+  const slabs = new Slabs({ memoryBytes: memory.memoryBytes });
   const networks = createNetworks(config, { logger: logLevels.logger('network'), meter, slabs });
   const platform = nodePlatform({ logger, ...networks });
   logger.info({ ...memory, lowered, shareBytes }, 'Derived the memory budget');

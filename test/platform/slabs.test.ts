@@ -39,10 +39,10 @@ test('poisoning overwrites a released slab completely', () => {
 
 test.each([
   [MIB, 16],
-  [1024, 64],
+  [1024, 256],
 ])('with slabs of %i bytes, the pool keeps %i', (bytes, kept) => {
   const slabs = new Slabs();
-  const lendAll = () => Array.from({ length: 100 }, () => slabs.acquire(bytes));
+  const lendAll = () => Array.from({ length: 300 }, () => slabs.acquire(bytes));
   const first = lendAll();
   for (const slab of first) slabs.release(slab);
   const known = new Set(first.map(({ buffer }) => buffer));
@@ -74,4 +74,27 @@ test('a message is reused only after its handler and every holder of a part have
   slabs.release(held);
   expect(message).not.toContain(1);
   expect(slabs.hold(part)).toBeUndefined();
+});
+
+test.each([
+  [2 ** 29, 16],
+  [2 ** 34, 64],
+])('with %i bytes of memory, a busy pool keeps %i MiB, and an idle one 16', (memoryBytes, busyMib) => {
+  let allocated = 0;
+  const allocate = (bytes: number) => {
+    allocated++;
+    return new ArrayBuffer(bytes);
+  };
+  const slabs = new Slabs({ memoryBytes, allocate });
+  const reusedMib = () => {
+    allocated = 0;
+    for (const slab of Array.from({ length: 80 }, () => slabs.acquire(2 ** 20))) slabs.release(slab);
+    return 80 - allocated;
+  };
+  reusedMib();
+  slabs.shrinkIfIdle();
+  expect(reusedMib()).toBe(busyMib);
+  slabs.shrinkIfIdle();
+  slabs.shrinkIfIdle();
+  expect(reusedMib()).toBe(16);
 });

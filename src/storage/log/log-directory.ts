@@ -691,7 +691,10 @@ export class LogDirectory {
     jobs.every(checkpointIntervalMs, 'producer states', async () =>
       this.#context.producerLimiter.trimAndReport(),
     );
-    jobs.every(checkpointIntervalMs, 'shared reads', async () => this.#context.sharedReads.clearIfIdle());
+    jobs.every(checkpointIntervalMs, 'idle memory', async () => {
+      this.#context.sharedReads.clearIfIdle();
+      this.slabs.shrinkIfIdle();
+    });
     jobs.every(retentionIntervalMs, 'retention', () => this.applyRetention(clock.wallMs()));
     jobs.every(compactionIntervalMs, 'compaction', () => this.compact(clock.wallMs()));
     if (erasure) {
