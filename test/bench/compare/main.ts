@@ -78,8 +78,12 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => stop().then(() => process.exit(130)));
 try {
   const contenders = await (values.before ? startBuilds(values.before) : startPeers());
-  await warmUp(contenders, values.quick ? 'quick' : 'whole', say);
-  for (const contender of contenders) {
+  // Two contenders can share their nodes, which must not get twice the warm-up of the others.
+  const warmed = contenders.filter(
+    (each) => each === contenders.find(({ bootstrap }) => bootstrap === each.bootstrap),
+  );
+  await warmUp(warmed, values.quick ? 'quick' : 'whole', say);
+  for (const contender of warmed) {
     const { p50Ms } = await pacing({ ...PACED_WARM_UP[isThorough ? 'long' : 'short'], recordBytes: 1024 })(
       contender,
     );
