@@ -37,10 +37,11 @@ export function startWithSmallHeap(): () => void {
 }
 
 /**
- * Has the effect of `--max-semi-space-size=8`, which V8 accepts only on the command line. On Node.js 24, even a light
- * load would otherwise grow the young generation to 128 MiB.
+ * Stops the growth of a semi-space at about 8 MiB. V8 accepts `--max-semi-space-size` only on the command line, and on
+ * Node.js 24 even a light load would grow the young generation to 128 MiB. A long synchronous task can still exceed it.
  */
 export function limitYoungGeneration(): void {
+  if (process.versions.bun) return;
   // V8 shrinks the generation of an idle process, and a new worker thread resets the flag, so each collection checks it.
   const check = () => {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
