@@ -7,10 +7,10 @@
 import '../../src/client/admin/operations.ts';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { RaftError } from '../../src/cluster/raft/errors.ts';
+import { OdradekNode } from '../../src/node/odradek-node.ts';
 import { DiskError } from '../../src/platform/ports.ts';
 import type { NodeConfigInput } from '../../src/server/config/config.ts';
 import { nodeConfig } from '../../src/server/config/config-check.ts';
-import { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { DiskSnapshot } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';
 import { SimObjectStore } from '../sim/object-store.ts';

@@ -8,6 +8,7 @@
 
 import * as fc from 'fast-check';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { DiskError, type Platform } from '../../src/platform/ports.ts';
 import { planJoin, planRecovery, type RecoveryPreview } from '../../src/server/quorum-recovery/plans.ts';
 import { readStoppedNode, type StoppedNode } from '../../src/server/quorum-recovery/stopped-node.ts';
@@ -138,9 +139,9 @@ async function runCommand<T>(
     const ports = machine.restart();
     const { incarnation } = machine;
     const outcomes: PromiseSettledResult<T>[] = [];
-    void Promise.allSettled([readStoppedNode(ports, 'data').then((node) => command(ports, node))]).then(
-      (all) => outcomes.push(...all),
-    );
+    void Promise.allSettled([
+      readStoppedNode(ports, 'data', EMPTY_IMAGE).then((node) => command(ports, node)),
+    ]).then((all) => outcomes.push(...all));
     do await sleep(on, POLL_MS);
     while (outcomes.length === 0 && incarnation.alive);
     const wasKilled = !incarnation.alive;

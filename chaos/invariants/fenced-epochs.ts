@@ -1,4 +1,5 @@
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import {
@@ -7,7 +8,6 @@ import {
   type AlterPartitionResponse,
 } from '../../src/protocol/messages/alter-partition.ts';
 import { BrokerHeartbeat } from '../../src/protocol/messages/broker-heartbeat.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

@@ -1,4 +1,4 @@
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
 import type { Plan } from '../plans/plan.ts';

@@ -1,13 +1,13 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import {
-  MetadataImage,
+  type MetadataImage,
   minIsrOf,
   NO_LEADER,
   type PartitionImage,
   type TopicImage,
 } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords } from '../../src/cluster/metadata/records.ts';
 import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
@@ -19,9 +19,9 @@ type Objection = (partition: PartitionImage, eligible: readonly number[]) => str
 /** Checks the committed metadata after each entry, and each step from one image to the next. */
 export class ImageWatch {
   objectionToLeader: Objection = () => 'its log is unknown';
-  #image = MetadataImage.EMPTY;
+  #image = EMPTY_IMAGE;
   /** All images by log index. They share most of their structure, so keeping them is cheap. */
-  readonly #images = new Map([[0, MetadataImage.EMPTY]]);
+  readonly #images = new Map([[0, EMPTY_IMAGE]]);
 
   /** The latest metadata committed anywhere in the cluster. */
   get image(): MetadataImage {
@@ -44,7 +44,7 @@ export class ImageWatch {
 
   /** Applies and checks the next committed entry. */
   onCommitted({ index, payload }: { readonly index: number; readonly payload: Uint8Array }): void {
-    this.#advanceTo(this.#image.apply(payload.length === 0 ? [] : decodeRecords(payload), index));
+    this.#advanceTo(this.#image.apply(payload.length === 0 ? [] : METADATA_FORMAT.decode(payload), index));
   }
 
   /** Checks the first image of a recovered quorum like any other step. */

@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Incarnation } from '../sim/event.ts';
 import { Acknowledgements } from './acknowledgements.ts';

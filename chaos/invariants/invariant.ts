@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';

@@ -1,11 +1,11 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image.ts';
+import { gapsIn } from '../../src/cluster/metadata/lineage.ts';
 import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
-import { gapsIn } from '../../src/cluster/metadata/sections/topic-origins.ts';
 import { topicConfigOf } from '../../src/cluster/metadata/topic-config.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
 import { pastGaps } from '../../src/protocol/recovery/offset-gaps.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
 import { isJustified } from '../checker/deletion-rules.ts';

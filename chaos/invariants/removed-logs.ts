@@ -1,6 +1,6 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

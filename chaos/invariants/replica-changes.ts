@@ -1,4 +1,4 @@
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';

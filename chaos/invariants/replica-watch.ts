@@ -1,6 +1,6 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../src/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';

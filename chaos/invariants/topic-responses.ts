@@ -1,4 +1,5 @@
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
 import {
@@ -7,7 +8,6 @@ import {
   type CreateTopicsResponse,
 } from '../../src/protocol/messages/create-topics.ts';
 import { DeleteTopics, type DeleteTopicsResponse } from '../../src/protocol/messages/delete-topics.ts';
-import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { ImageWatch } from './image-watch.ts';
 import type { Invariant } from './invariant.ts';

@@ -1,6 +1,7 @@
+import { FEATURES } from '../../src/node/features.ts';
 import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access/access.ts';
 import { apiActionOf } from '../../src/protocol/access/actions.ts';
-import * as apis from '../../src/server/apis/handlers/index.ts';
+import { servedApis } from '../../src/server/feature.ts';
 import { markdownTable } from './markdown.ts';
 
 const RESOURCES: Readonly<Record<Rule['on'], string>> = {
@@ -13,7 +14,7 @@ const RESOURCES: Readonly<Record<Rule['on'], string>> = {
 
 /** Lists the permissions that each API requires, from the access rules in its declaration. APIs that agree share a row. */
 export function accessTable(): string {
-  const served = Object.values(apis)
+  const served = servedApis(FEATURES)
     .map(({ api }) => api)
     .filter(({ access }) => access !== NODES_ONLY)
     .sort((left, right) => (left.name < right.name ? -1 : 1));

@@ -1,14 +1,11 @@
-import {
-  apiActionOf,
-  CALL_ACTIONS,
-  JOB_CALL_ACTIONS,
-  JOB_COMMAND_ACTIONS,
-} from '../../src/protocol/access/actions.ts';
-import * as handlers from '../../src/server/apis/handlers/index.ts';
+import { FEATURES } from '../../src/node/features.ts';
+import { apiActionOf, CALL_ACTIONS } from '../../src/protocol/access/actions.ts';
+import { JOB_CALL_ACTIONS, JOB_COMMAND_ACTIONS } from '../../src/protocol/queues/job-actions.ts';
 import { administrativeRuleOf } from '../../src/server/apis/logging/administrative-changes.ts';
 import { AUDIT_EVENTS } from '../../src/server/apis/logging/audit.ts';
 import { auditorOf } from '../../src/server/apis/logging/audited.ts';
 import { JOB_APIS } from '../../src/server/apis/logging/job-changes.ts';
+import { servedApis } from '../../src/server/feature.ts';
 import { OPERATIONS } from '../../src/server/http/operations.ts';
 import { markdownTable } from './markdown.ts';
 
@@ -17,7 +14,7 @@ const COUNTED = '`changed`; repeats are counted';
 /** Lists every call by its action and by its audit line. */
 export function actionTable(): string {
   const calls: [action: string, line: string, name: string][] = [];
-  for (const { api } of Object.values(handlers)) {
+  for (const { api } of servedApis(FEATURES)) {
     if (api.name in JOB_APIS) continue;
     const { action, manages } = apiActionOf(api);
     const { event } = auditorOf(api) ?? {};

@@ -1,13 +1,13 @@
 /** The main program of a node. `odradek start` loads it through `start-node.ts`. */
 
 import { resolve } from 'node:path';
+import type { OdradekNode } from '../node/odradek-node.ts';
 import { EDITION } from '../platform/editions.ts';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
 import { limitYoungGeneration } from '../platform/process/v8-flags.ts';
 import { sleep } from '../platform/time/retry.ts';
 import type { NodeConfig } from '../server/config/config.ts';
-import type { OdradekNode } from '../server/odradek-node.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { EDITION_ENV } from './options.ts';
 import { run } from './run.ts';
@@ -60,7 +60,7 @@ async function runNode(args: NodeArguments, onReady: (ports: NodePorts) => void)
   });
   const [written, { createNode }, { serveRegistry }] = await Promise.all([
     loadConfig(args),
-    import('../server/main.ts'),
+    import('../node/main.ts'),
     import('../schemas/registry/serve.ts'),
   ]);
   // Make the data directory absolute, so that log lines show which directory is in use. This reveals the

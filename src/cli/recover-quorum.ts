@@ -3,6 +3,7 @@
 import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { parseQuorumId } from '../cluster/raft/quorum-id.ts';
+import { EMPTY_IMAGE } from '../node/metadata.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
 import { lockDirectory } from '../platform/disk/directory-lock.ts';
 import { createLogger, prettyStream } from '../platform/logging/logger.ts';
@@ -56,7 +57,7 @@ export async function recoverQuorum(options: RecoverArguments): Promise<void> {
   const ports = { disk: dataDisk(), clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger, crash };
   const unlock = await lockDirectory(dataDir);
   try {
-    await runOn(ports, await readStoppedNode(ports, dataDir), options);
+    await runOn(ports, await readStoppedNode(ports, dataDir, EMPTY_IMAGE), options);
   } finally {
     unlock();
   }

@@ -4,12 +4,12 @@
  */
 
 import type { MetadataImage, TopicImage } from '../cluster/metadata/image.ts';
-import { JOB_COMMAND_NAMES, jobCommandActionOf } from '../protocol/access/actions.ts';
 import { readUtf8 } from '../protocol/bytes/utf8.ts';
 import type { CreateTopicsRequest } from '../protocol/messages/create-topics.ts';
 import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import { DEAD_LETTER_HEADER_PREFIX } from '../protocol/queues/dead-letter-headers.ts';
 import { DELAY_HEADER } from '../protocol/queues/delay-headers.ts';
+import { JOB_COMMAND_NAMES, jobCommandActionOf } from '../protocol/queues/job-actions.ts';
 import type { KeepRule, NewJob } from '../protocol/queues/job-calls.ts';
 import { JOB_NAME_HEADER, jobKeyOf } from '../protocol/queues/job-tracking.ts';
 import { JOB_TARGETS, parseQueueTopic, queueTopicConfigs } from '../protocol/queues/queue-names.ts';

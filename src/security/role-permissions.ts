@@ -5,7 +5,6 @@
 
 import type { AclImage } from '../cluster/metadata/acls.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
-import { resolveTopic } from '../cluster/metadata/resolve-topic.ts';
 import { isFeeder, rolesIn } from '../cluster/metadata/roles.ts';
 import {
   OPERATION,
@@ -20,11 +19,7 @@ import { apiActionOf } from '../protocol/access/actions.ts';
 import { callPermissionsOf } from '../protocol/access/roles.ts';
 import type { AnyApi } from '../protocol/api.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
-import { Fetch, type FetchRequest } from '../protocol/messages/fetch.ts';
-import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
-import type { Complete } from '../protocol/schema.ts';
-import { SCHEMAS_TOPIC } from '../protocol/topics/internal-topics.ts';
-import { preparesQueue } from './additions.ts';
+import { Fetch } from '../protocol/messages/fetch.ts';
 import type { Fields } from './admission.ts';
 import { Permissions, type Sender } from './permissions.ts';
 
@@ -38,29 +33,13 @@ export function roleFor(
   request: Fields,
   image: MetadataImage,
 ): string | undefined {
-  if (api.name === Fetch.name) return feederOfAll(request.topics as Complete<FetchRequest>['topics'], image);
-  const { action, role } = apiActionOf(api);
-  if (action === 'add' || preparesQueue(api.name, request, image)) return ADDER;
-  return role === 'standby-target'
-    ? feederOf(request.mirror ?? image.mirrorTopics.get(String(request.topicId))?.mirror)
-    : role;
-}
-
-/**
- * Returns the role that feeds all topics of a fetch. A mirror rereads its copies to detect divergence and to end
- * compacted transactions. After a partial promotion, it also compares the promoted schemas with those of the source.
- */
-function feederOfAll(topics: Complete<FetchRequest>['topics'], image: MetadataImage): string | undefined {
-  if (image.mirrorTopics.size === 0) return undefined;
-  let mirror: string | undefined;
-  for (const { topicId, topic: name } of topics) {
-    const topic = resolveTopic(image, topicId, name);
-    const copy = topic && image.mirrorTopics.get(topic.id);
-    if (!copy || (copy.state === MIRROR_STATE.promoted && topic.name !== SCHEMAS_TOPIC)) return undefined;
-    mirror ??= copy.mirror;
-    if (copy.mirror !== mirror) return undefined;
+  if (api.name === Fetch.name) {
+    const mirror = image.rules.mirrorOf(image, api.name, request);
+    return mirror && feederOf(mirror);
   }
-  return mirror && feederOf(mirror);
+  const { action, role } = apiActionOf(api);
+  if (action === 'add' || image.rules.preparesAddition(image, api.name, request)) return ADDER;
+  return role === 'standby-target' ? feederOf(image.rules.mirrorOf(image, api.name, request)) : role;
 }
 
 export class RolePermissions {

@@ -2,32 +2,25 @@
 
 import type { Controller } from '../cluster/controller/controller.ts';
 import { OFFSETS_TOPIC_ID } from '../cluster/metadata/offsets-topic.ts';
-import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
-import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { LogLevels } from '../platform/logging/log-levels.ts';
 import type { Platform } from '../platform/ports.ts';
-import { DeadLetterIndexes } from '../queues/share/dead-letter-index.ts';
 import { EndUserLimiter } from '../security/end-user-limiter.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { AccessControl } from './apis/auth/access-control.ts';
 import { Authenticator, type AuthenticatorOptions } from './apis/auth/authenticator.ts';
-import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import { BatchCompressor } from './apis/compression/batch-compressor.ts';
-import type { BrokerContext } from './apis/context.ts';
+import type { BrokerContext, FeatureContext } from './apis/context.ts';
 import { FetchSessionCache } from './apis/fetch-sessions/cache.ts';
-import { KeyLookups } from './apis/key-lookups.ts';
 import { KeyedWrites } from './apis/keyed-writes.ts';
 import { Audit } from './apis/logging/audit.ts';
 import { type EndUserLines, Rejections } from './apis/logging/rejections.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
 import { NodeAnnouncements } from './apis/node-announcements.ts';
 import { OffsetsLog } from './apis/offsets-topic/log.ts';
-import { Subscribers } from './apis/subscribers.ts';
 import { SwitchArrivals } from './apis/switch-arrivals.ts';
 import { DecompressionLimiter } from './apis/validation/decompression-limiter.ts';
-import { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { brokerConfig } from './config/broker-config.ts';
 import type { NodeConfig } from './config/config.ts';
 import { issuersOf } from './config/oauth-config.ts';
@@ -40,15 +33,9 @@ import type { MetadataStore } from './membership/metadata-store.ts';
 import { quorumResponse } from './membership/quorum.ts';
 import type { StoredAddresses } from './membership/relocation.ts';
 import type { ControllerLink } from './peers/controller-link.ts';
-import type { NodeSender } from './peers/node-sender.ts';
-import { EndUserStatuses } from './subscriptions/end-user-statuses.ts';
-import { SubscriptionService } from './subscriptions/service.ts';
-
-const LEADER_TIMEOUT_MS = 5000;
 
 /** The public members of the node. */
-interface Services
-  extends Pick<BrokerContext, 'scheduler' | 'jobs' | 'shares' | 'coordinator' | 'transactions'> {
+interface Services extends Pick<BrokerContext, 'coordinator' | 'transactions'> {
   readonly config: NodeConfig;
   readonly settings: AgreedSettings;
   readonly platform: Platform;
@@ -67,8 +54,6 @@ interface Parts {
   };
   readonly logLevels: LogLevels;
   readonly access: AccessControl;
-  readonly quota: ClientThrottle;
-  readonly sender: NodeSender;
   readonly link: ControllerLink;
   readonly active: ActiveController;
   readonly lifecycle: BrokerLifecycle;
@@ -77,14 +62,15 @@ interface Parts {
   readonly catchUp: MetadataCatchUp;
   readonly storedAddresses: StoredAddresses;
   readonly formerSecret: AuthenticatorOptions['formerSecret'];
+  readonly onAuthenticated: BrokerContext['onAuthenticated'];
 }
 
-/** Creates the context, and the services that only request handlers use. */
+/** Creates the core's part of the context, and the services that only request handlers use. */
 export function brokerContext(
   node: Services,
   parts: Parts,
-): BrokerContext & { subscribers: Subscribers; announcements: NodeAnnouncements } {
-  const { ports, logLevels, access, quota } = parts;
+): Omit<BrokerContext, keyof FeatureContext> & { announcements: NodeAnnouncements } {
+  const { ports, logLevels, access } = parts;
   const { nodeId } = node.config;
   const { random, meter } = node.platform;
   const fetchSessions = new FetchSessionCache(random, {
@@ -111,7 +97,6 @@ export function brokerContext(
     endUserOf: (from) => access.endUserOf(from),
   });
   const { settings } = node;
-  const statuses = new EndUserStatuses(() => settings.config.jobErrorsForEndUsers, ports.logger);
   const authenticator = new Authenticator({
     ...ports,
     ...authenticationOptions(node.config, node.platform, settings.derived(issuersOf)),
@@ -125,25 +110,13 @@ export function brokerContext(
     ...ports,
     logLevels,
     fetchSessions,
-    deadLetters: new DeadLetterIndexes(ports.timers),
     announcements: new NodeAnnouncements(),
     arrivals: new SwitchArrivals(ports.clock),
     keyedWrites: new KeyedWrites(ports.clock, ports.timers),
-    scheduler: node.scheduler,
-    jobs: node.jobs,
-    flows: {
-      get isStrict() {
-        return settings.config.edition !== undefined;
-      },
-      logger: boundedLogger(ports.logger, ports.clock),
-      send: parts.sender.on('produce'),
-    },
-    shares: node.shares,
     catchUp: parts.catchUp,
     prober: parts.prober,
     clocks: parts.clocks,
     decompression,
-    schemaValidator: new SchemaValidator({ ...ports, decompression }),
     compressor: new BatchCompressor({
       ...ports,
       startThread: node.platform.startCompressionThread,
@@ -158,33 +131,7 @@ export function brokerContext(
     access,
     endUsers,
     authenticator,
-    subscribers: new Subscribers({
-      ...ports,
-      service: subscriptionService(node, parts),
-      access,
-      authenticator,
-      audit,
-      statuses,
-      quota,
-      endUsers,
-      catchUp: parts.catchUp,
-      limits: node.config.limits,
-      image: () => node.store.image,
-    }),
-    keyLookups: new KeyLookups({
-      ...ports,
-      nodeId,
-      replicas: node.replicas,
-      jobs: node.jobs,
-      leaders: parts.sender.leaders('subscriptions', LEADER_TIMEOUT_MS),
-      catchUp: parts.catchUp,
-      access,
-      endUsers,
-      statuses,
-      quota,
-      limits: node.config.limits,
-      image: () => node.store.image,
-    }),
+    onAuthenticated: parts.onAuthenticated,
     nodeId,
     config: brokerConfig(node.config, settings, node.erasure),
     replicas: node.replicas,
@@ -205,16 +152,4 @@ export function brokerContext(
     brokerEpoch: () => parts.lifecycle.brokerEpoch,
     describeQuorum: () => quorumResponse(node.raft.describe(), node.controller.featureLevels()),
   };
-}
-
-function subscriptionService(node: Services, parts: Parts): SubscriptionService {
-  return new SubscriptionService({
-    ...parts.ports,
-    image: () => node.store.image,
-    limits: node.config.limits,
-    slabs: node.logs.slabs,
-    isFenced: () =>
-      parts.lifecycle.fenced || isOutOfTouch(node.store.image.broker(node.config.nodeId)?.degradation),
-    leaders: parts.sender.leaders('subscriptions', LEADER_TIMEOUT_MS),
-  });
 }

@@ -1,62 +1,33 @@
 /** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
-import type { Erasure } from '../platform/erasure.ts';
+import { ShareCoordinator } from '../cluster/coordinator/share/coordinator.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
-import type { Platform } from '../platform/ports.ts';
+import { ListOffsets } from '../protocol/messages/list-offsets.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
 import { DiscardShareRecords } from '../protocol/messages/share-records.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import { checkAdd } from '../queues/jobs/command-checks.ts';
 import { JobTracker } from '../queues/jobs/tracker.ts';
 import { Scheduler } from '../queues/scheduler/scheduler.ts';
+import { DeadLetterIndexes } from '../queues/share/dead-letter-index.ts';
 import { FormerLeaders } from '../queues/share/former-leaders.ts';
 import { ShareMover } from '../queues/share/mover.ts';
 import { ShareRetention } from '../queues/share/retention.ts';
 import { ShareService } from '../queues/share/service.ts';
 import { StateWriter } from '../queues/share/state-writer.ts';
-import type { LogDirectory } from '../storage/log/log-directory.ts';
-import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
-import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
-import type { NodeConfig } from './config/config.ts';
 import { CopyEraser } from './copies/copy-eraser.ts';
-import type { BrokerLifecycle } from './membership/broker-lifecycle.ts';
-import type { MetadataStore } from './membership/metadata-store.ts';
+import type { Attached, NodeParts } from './feature.ts';
 import type { NodeService } from './node-service.ts';
-import type { ControllerLink } from './peers/controller-link.ts';
-import type { NodeSender } from './peers/node-sender.ts';
+import { unfinishedJobsOffset } from './partitions/job-holds.ts';
 
 const PEER_TIMEOUT_MS = 3000;
 
-/** The public members of the node. */
-interface Node {
-  readonly config: NodeConfig;
-  readonly platform: Pick<Platform, 'disk'>;
-  readonly erasure: Erasure | undefined;
-  readonly store: MetadataStore;
-  readonly logs: LogDirectory;
-  readonly replicas: ReplicaManager;
-}
-
-/** The private members of the node. */
-interface Parts {
-  readonly ports: Pick<Platform, 'clock' | 'timers' | 'random' | 'crash' | 'logger'> & {
-    readonly meter: Platform['meter'];
-  };
-  readonly sender: NodeSender;
-  readonly link: ControllerLink;
-  readonly lifecycle: BrokerLifecycle;
-  readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
-}
-
-export function createQueues(
-  { config, store, logs, replicas, platform, erasure }: Node,
-  { ports, sender, link, lifecycle, catchUp }: Parts,
-): {
-  readonly scheduler: Scheduler;
-  readonly jobs: JobTracker;
-  readonly shares: ShareService;
-  readonly services: readonly NodeService[];
-} {
+/** Creates the services of queues on one node. */
+export function createQueues(node: NodeParts): Attached {
+  const { config, settings, store, logs, replicas, platform, erasure, sender, link, lifecycle, catchUp } =
+    node;
+  const ports = node.ports('queues');
   const image = () => store.image;
   const scheduler = new Scheduler({
     ...ports,
@@ -135,5 +106,43 @@ export function createQueues(
     const leaders = sender.leaders('produce', PEER_TIMEOUT_MS);
     services.push(new CopyEraser({ ...ports, erasure, image, replicas, logs, leaders }));
   }
-  return { scheduler, jobs, shares, services };
+  const shareCoordinator = new ShareCoordinator({
+    ...node.ports('coordinator'),
+    groups: node.active.coordinator,
+    listOffsets: (leaderId, request, timeoutMs) =>
+      sender.on('control')(leaderId, ListOffsets, request, timeoutMs),
+  });
+  const flows = {
+    get isStrict() {
+      return settings.config.edition !== undefined;
+    },
+    logger: boundedLogger(node.ports('requests').logger, ports.clock),
+    send: sender.on('produce'),
+  };
+  return {
+    context: {
+      scheduler,
+      jobs,
+      shares,
+      shareCoordinator,
+      flows,
+      deadLetters: new DeadLetterIndexes(ports.timers),
+    },
+    coordinator: { handlerOf: (api) => (api === WriteShareState ? shareCoordinator.write : undefined) },
+    replicaServices: services,
+    logHolds: {
+      neededOffset: (log) => unfinishedJobsOffset(image(), settings.config.topicPolicy, log),
+      uncompactedFromOffset: ({ topicId }) =>
+        Math.min(
+          jobs.stores.uncompactedFromOffset(topicId),
+          // A short deadline lets tombstones expire sooner than a load ends.
+          erasure && scheduler.isLoading(topicId) ? 0 : Number.POSITIVE_INFINITY,
+        ),
+    },
+    onAssigned({ changed, removed }) {
+      scheduler.onAssignments(changed);
+      jobs.onAssignments([...changed, ...removed]);
+    },
+    closeFiles: () => jobs.stores.close(),
+  };
 }

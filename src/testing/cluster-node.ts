@@ -1,4 +1,5 @@
 import type { MetadataImage } from '../cluster/metadata/image.ts';
+import { OdradekNode } from '../node/odradek-node.ts';
 import { asError } from '../platform/as-error.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
@@ -10,7 +11,6 @@ import { serveRegistry } from '../schemas/registry/serve.ts';
 import type { NodeConfig } from '../server/config/config.ts';
 import { openTieredStore } from '../server/config/tiered-storage-config.ts';
 import { consoleRoutes } from '../server/listeners/console.ts';
-import { OdradekNode } from '../server/odradek-node.ts';
 import { type HeldPort, holdPorts } from './node-sockets.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { VirtualProcess } from './virtual-process.ts';

@@ -3,14 +3,16 @@
  * transactional ids. The longest step matters most: a controller that blocks for a second loses its leadership.
  * Times are the CPU time of this process, including the threads of its garbage collector.
  */
+
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { GroupCoordinator } from '../../src/cluster/coordinator/coordinator.ts';
 import { GROUP_LIMITS } from '../../src/cluster/coordinator/limits.ts';
 import { TransactionCoordinator } from '../../src/cluster/coordinator/transactions/coordinator.ts';
 import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/limits.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import {
@@ -43,7 +45,7 @@ const transactions = new TransactionCoordinator({
 console.log(`${groupsMax} groups with ${PARTITIONS} offsets each, ${transactionalIdsMax} transactional ids`);
 const snapshot = await writeSnapshot(filledImage());
 await measure('restore the snapshot', () => {
-  log.committed = decodeSnapshot(snapshot, 1);
+  log.committed = decodeSnapshot(snapshot, 1, EMPTY_IMAGE);
   log.lose();
   return true;
 });
@@ -84,7 +86,7 @@ await measure('delete a topic without offsets', () => {
 
 function filledImage(): MetadataImage {
   const topics = [...topicRecords('read', TOPIC, PARTITIONS), ...topicRecords('other', OTHER_TOPIC, 1)];
-  let image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }, ...topics], 1);
+  let image = EMPTY_IMAGE.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }, ...topics], 1);
   const add = (...records: MetadataRecord[]) => {
     image = image.apply(records, image.index + 1);
   };

@@ -2,8 +2,9 @@ import { expect, test, vi } from 'vitest';
 import { JsonLines } from '../../src/cli/dump/json-lines.ts';
 import { MetadataDump } from '../../src/cli/dump/metadata-dump.ts';
 import { readRaftDirectory } from '../../src/cli/dump/raft-directory.ts';
-import { encodeRecords, type MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { encodeFrame } from '../../src/cluster/raft/wal-format.ts';
+import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { MemoryDisk } from '../cluster/raft/support/memory-disk.ts';
 
 /** Its base64 is the same at any alignment. */
@@ -22,7 +23,13 @@ const USER = {
 
 test.each<MetadataRecord>([
   USER,
-  { type: 'StandbyItem', mirror: 'm', key: 'user 1 a', isOwn: false, data: encodeRecords([USER], 24) },
+  {
+    type: 'StandbyItem',
+    mirror: 'm',
+    key: 'user 1 a',
+    isOwn: false,
+    data: METADATA_FORMAT.encode([USER], 24),
+  },
   {
     type: 'ConsoleSession',
     username: 's',
@@ -35,7 +42,7 @@ test.each<MetadataRecord>([
     ...KEYS,
   },
 ])('a dump hides the SCRAM keys in a $type record', async (record) => {
-  const entry = { index: 1, epoch: 1, payload: encodeRecords([record], 24) };
+  const entry = { index: 1, epoch: 1, payload: METADATA_FORMAT.encode([record], 24) };
   const ranges = [{ position: 0, endPosition: 1, records: [{ kind: 'entry' as const, entry }] }];
   const out = new JsonLines();
   const written = vi.spyOn(out, 'writeJson');

@@ -7,8 +7,8 @@ import { addPartitions } from '../../src/cluster/coordinator/transactions/add-to
 import { complete, endTransaction } from '../../src/cluster/coordinator/transactions/end-transaction.ts';
 import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/limits.ts';
 import { initProducer } from '../../src/cluster/coordinator/transactions/producers.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { KafkaError } from '../../src/protocol/errors/errors.ts';
 import { topicRecords } from '../cluster/coordinator/support/fakes.ts';
 
@@ -24,7 +24,7 @@ class World {
   readonly reported = new Set<number>();
   readonly decided = new Set<number>();
   isTakenOver = false;
-  #image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 1), 1);
+  #image = EMPTY_IMAGE.apply(topicRecords('t', TOPIC, 1), 1);
   #number = 0;
   #hasRecords = false;
   /** The transactions whose records the next commit or abort will cover. There must be at most one. */

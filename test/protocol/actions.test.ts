@@ -1,12 +1,8 @@
 import { expect, test } from 'vitest';
 import { NODES_ONLY } from '../../src/protocol/access/access.ts';
-import {
-  API_ACTIONS,
-  apiActionOf,
-  jobCallActionOf,
-  jobCommandActionOf,
-} from '../../src/protocol/access/actions.ts';
+import { API_ACTIONS, apiActionOf } from '../../src/protocol/access/actions.ts';
 import { JOB_COMMAND } from '../../src/protocol/messages/update-jobs.ts';
+import { jobCallActionOf, jobCommandActionOf } from '../../src/protocol/queues/job-actions.ts';
 import { declaredApis } from './support/declared-apis.ts';
 
 const apis = [...declaredApis.values()];

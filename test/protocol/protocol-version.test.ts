@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { RECORDS } from '../../src/cluster/metadata/records.ts';
+import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { api } from '../../src/protocol/api.ts';
 import {
   decodeRequestBody,
@@ -81,7 +81,9 @@ describe('every declaration', () => {
     [`${name} request`, requested] as const,
     [`${name} response`, response] as const,
   ]);
-  const records = Object.entries(RECORDS).map(([type, { fields }]) => [`${type} record`, fields] as const);
+  const records = Object.entries(METADATA_FORMAT.records).map(
+    ([type, { fields }]) => [`${type} record`, fields] as const,
+  );
 
   test.each([...messages, ...records])(
     '%s marks its fields with valid protocol versions',
@@ -94,7 +96,7 @@ describe('every declaration', () => {
   );
 
   test('APIs and records have a valid protocol version, omitted if it is the oldest', () => {
-    for (const { since = 0 } of [...declaredApis.values(), ...Object.values(RECORDS)]) {
+    for (const { since = 0 } of [...declaredApis.values(), ...Object.values(METADATA_FORMAT.records)]) {
       expect(since === 0 || since > OLDEST_PROTOCOL_VERSION).toBe(true);
       expect(since).toBeLessThanOrEqual(PROTOCOL_VERSION);
     }

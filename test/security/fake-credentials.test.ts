@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { bytesOf, textOf, toBase64 } from '../../src/protocol/access/scram.ts';
 import { FakeCredentials } from '../../src/security/fake-credentials.ts';
@@ -25,7 +25,7 @@ function fakesBeside(
         ...shape,
       }) as const,
   );
-  const image = MetadataImage.EMPTY.apply(records, 1);
+  const image = EMPTY_IMAGE.apply(records, 1);
   const fakes = new FakeCredentials(nodeDigests, key);
   return NAMES.map((name) => fakes.of(image, name, mechanism));
 }

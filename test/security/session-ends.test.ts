@@ -7,15 +7,16 @@ import {
   endSessions,
 } from '../../src/cluster/controller/access/session-ends.ts';
 import { Draft } from '../../src/cluster/controller/draft.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { sessionEndKey } from '../../src/cluster/metadata/session-end-keys.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { endOf, lastEndSequence } from '../../src/security/credentials.ts';
 import { DEFAULT_ISSUER, type Principal } from '../../src/security/principal.ts';
 
 const NOW_MS = Date.UTC(2027, 0);
 const AHEAD_MS = Date.UTC(2028, 0);
 
-const atLevel = (level: number, image = MetadataImage.EMPTY) =>
+const atLevel = (level: number, image = EMPTY_IMAGE) =>
   image.apply([{ type: 'CatalogueLevel', level }], image.index + 1);
 const ended = (image: MetadataImage, principal: string, wallMs: number) =>
   endSessions(image, principal, wallMs).draft.image;

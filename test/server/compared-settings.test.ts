@@ -1,7 +1,7 @@
 /** The table of the settings that must agree, and the safe values that a node derives from it. */
 
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { COMPARED_SETTINGS } from '../../src/server/config/compared-settings.ts';
 import type { NodeConfigInput } from '../../src/server/config/config.ts';
 import { nodeConfig } from '../../src/server/config/config-check.ts';
@@ -82,7 +82,7 @@ type Overrides = Partial<NodeConfigInput>;
 
 /** Returns the settings of node 1, which has registered with the other nodes. */
 function compared(...nodes: Overrides[]): AgreedSettings {
-  let image = MetadataImage.EMPTY;
+  let image = EMPTY_IMAGE;
   const ignore = () => {};
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore, child: () => logger };
   const all = nodes.map(

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
+import { createNode } from '../../src/node/main.ts';
+import { OdradekNode } from '../../src/node/odradek-node.ts';
 import { nodeConfig } from '../../src/server/config/config-check.ts';
-import { createNode } from '../../src/server/main.ts';
-import { OdradekNode } from '../../src/server/odradek-node.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
 import { batch, TOPIC } from '../storage/log/support.ts';
 

@@ -1,5 +1,6 @@
 /** After a failed assertion, its state is never used again, and the node goes on if that state can be reloaded. */
 
+import { SERVED_APIS } from '../support/served-apis.ts';
 import '../../src/client/admin/operations.ts';
 import '../../src/client/queue/engine.ts';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -15,7 +16,6 @@ import { JobTable } from '../../src/queues/jobs/job-table.ts';
 import { DueTable } from '../../src/queues/scheduler/due-table.ts';
 import { ShareWindow } from '../../src/queues/share/window.ts';
 import { FetchSessionCache } from '../../src/server/apis/fetch-sessions/cache.ts';
-import * as apis from '../../src/server/apis/handlers/index.ts';
 import { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';
 import { msgpackWire } from '../../src/transport/rpc/msgpack-wire.ts';
 import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
@@ -205,9 +205,9 @@ test.each(Array.from({ length: ROUNDS }, (_, seed) => seed))(
     await run(client.producer({ value: string }).send({ topic: EXISTING.topic, partition: 0, value: 'v' }));
     const topicId = member.node?.store.image.topicByName(EXISTING.topic)?.id ?? '';
     const environment = { topicId, batch: batch(['v']), isExtreme: true };
-    const served = Object.values(apis)
-      .map(({ api }) => api as AnyApi)
-      .filter((api) => msgpackWire.servedVersions(api));
+    const served = SERVED_APIS.map(({ api }) => api as AnyApi).filter((api) =>
+      msgpackWire.servedVersions(api),
+    );
     const [draw, earlier] = [new Draw(seed), lastFailedAssertion()];
     for (let count = 0; count < 500; count++) {
       const api = draw.pick(served);

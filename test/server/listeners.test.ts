@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Odradek } from '../../src/client/node.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import type { Logger } from '../../src/platform/ports.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { DescribeCluster } from '../../src/protocol/messages/describe-cluster.ts';
@@ -186,8 +186,8 @@ test("a warning is logged when a broker registers without one of this node's lis
       cleanShutdown: true,
       listeners: names.map(at),
     }) as const;
-  const before = MetadataImage.EMPTY.apply([registered(1, ['ws', 'external'])], 1);
-  own.compare(MetadataImage.EMPTY, before);
+  const before = EMPTY_IMAGE.apply([registered(1, ['ws', 'external'])], 1);
+  own.compare(EMPTY_IMAGE, before);
   expect(lines).toEqual([]);
   const after = before.apply([registered(2, ['ws', 'kafka'])], 2);
   own.compare(before, after);

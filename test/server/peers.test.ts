@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { ControllerLink } from '../../src/server/peers/controller-link.ts';
@@ -21,7 +21,7 @@ async function start(clusterId?: string) {
     voters: () => [],
     platform: world.node('n2').platform,
     limits: cluster.member(1).node?.config.limits as never,
-    image: () => MetadataImage.EMPTY,
+    image: () => EMPTY_IMAGE,
     clusterId: () => clusterId,
     mayDial: () => true,
     onDead: () => {},

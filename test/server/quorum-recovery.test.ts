@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import '../../src/client/admin/operations.ts';
 import '../../src/client/security.ts';
 import { string } from '../../src/client/index.ts';
@@ -40,7 +41,9 @@ async function start(seed: number, nodes = 3, configs: Record<string, string> = 
   const offline = async <T>(id: number, act: (ports: RecoveryPorts, stopped: StoppedNode) => Promise<T>) => {
     const ports = cluster.member(id).machine.restart();
     try {
-      return await world.settle(readStoppedNode(ports, 'data').then((stopped) => act(ports, stopped)));
+      return await world.settle(
+        readStoppedNode(ports, 'data', EMPTY_IMAGE).then((stopped) => act(ports, stopped)),
+      );
     } finally {
       down(id);
     }
@@ -345,7 +348,7 @@ test.each(SEEDS)('a recovery can be repeated after a crash at any point (seed %i
   for (let step = 0; !isDone; step++) {
     const ports = member.machine.restart();
     const plan = await t.world.settle(
-      readStoppedNode(ports, 'data').then((node) => planRecovery(ports, node)),
+      readStoppedNode(ports, 'data', EMPTY_IMAGE).then((node) => planRecovery(ports, node)),
     );
     isDone = plan === undefined;
     void plan?.apply();

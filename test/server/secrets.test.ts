@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { brokerConfig } from '../../src/server/config/broker-config.ts';
 import { checkConfig, nodeConfig } from '../../src/server/config/config-check.ts';
 import { writtenConfig } from '../../src/server/config/written-config.ts';
@@ -27,7 +27,7 @@ test('no command, API or error message reveals the cluster secret', () => {
     logger: silentLogger,
     meter: undefined,
     incarnationId: '',
-    image: () => MetadataImage.EMPTY,
+    image: () => EMPTY_IMAGE,
   });
   expect(JSON.stringify([brokerConfig(config, settings, undefined), settings.own])).not.toContain(SECRET);
   const complaint = JSON.stringify(checkConfig(configWith('too short')));

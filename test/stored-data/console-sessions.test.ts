@@ -7,8 +7,8 @@ import {
   SESSIONS_MAX,
   SESSIONS_PER_PRINCIPAL_MAX,
 } from '../../src/cluster/controller/access/console-sessions.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { consolePrincipal, isSessionRevoked } from '../../src/security/credentials.ts';
 import { groupsByEffect, parsePrincipal, storedPrincipal } from '../../src/security/principal.ts';
 
@@ -29,15 +29,15 @@ const STORED = '9292cce199a173a6557365723a6191a167930102c40108030405c40106c40107
 
 test('the records have a fixed encoding', () => {
   const records = [SESSION, removalOf('s')];
-  expect(Buffer.from(encodeRecords(records, 24)).toString('hex')).toBe(STORED);
-  expect(decodeRecords(new Uint8Array(Buffer.from(STORED, 'hex')))).toEqual(records);
+  expect(Buffer.from(METADATA_FORMAT.encode(records, 24)).toString('hex')).toBe(STORED);
+  expect(METADATA_FORMAT.decode(new Uint8Array(Buffer.from(STORED, 'hex')))).toEqual(records);
 });
 
 test('a deny-only group is stored as a marked group, which release 1.0.0 keeps and does not match', () => {
   const stored = '9192cce199a173a6557365723a6192a167a22168930102c40108030405c40106c40107';
   const session = { ...SESSION, groups: ['g', '!h'] };
-  expect(Buffer.from(encodeRecords([session], 24)).toString('hex')).toBe(stored);
-  expect(decodeRecords(new Uint8Array(Buffer.from(stored, 'hex')))).toEqual([session]);
+  expect(Buffer.from(METADATA_FORMAT.encode([session], 24)).toString('hex')).toBe(stored);
+  expect(METADATA_FORMAT.decode(new Uint8Array(Buffer.from(stored, 'hex')))).toEqual([session]);
   // The coordinator of a consumer group receives the principal as text.
   const forwarded = parsePrincipal(storedPrincipal(consolePrincipal(session)));
   expect(groupsByEffect(forwarded)).toEqual({ granting: ['g'], denyOnly: ['h'] });
@@ -45,7 +45,7 @@ test('a deny-only group is stored as a marked group, which release 1.0.0 keeps a
 });
 
 const imageWith = (length: number, principalOf: (at: number) => string) =>
-  MetadataImage.EMPTY.apply(
+  EMPTY_IMAGE.apply(
     Array.from({ length }, (_, at) => ({
       ...SESSION,
       username: `${at}`,
@@ -70,7 +70,7 @@ test('at a limit, the oldest session of the largest user makes room, but never t
   expect(add(full, { principal: 'User:5' })[0]).toEqual(removalOf('5'));
   expect(add(full, {}, true)).toEqual([removalOf('0'), SESSION]);
   expect(() => add(full)).toThrow('sessionLifetimeMs');
-  expect(() => add(MetadataImage.EMPTY, { groups: ['g'.repeat(20_000)] })).toThrow('groups exceed');
+  expect(() => add(EMPTY_IMAGE, { groups: ['g'.repeat(20_000)] })).toThrow('groups exceed');
 });
 
 test('the controller removes a session that has expired or lost its credential', () => {

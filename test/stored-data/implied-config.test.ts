@@ -1,9 +1,9 @@
 /** The record that marks a topic config that no client has set. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords, type MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { topics } from '../../src/cluster/metadata/sections/topics.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
@@ -11,14 +11,14 @@ const RECORD = { type: 'ImpliedConfig', topicId, name: 'segment.ms' } as const;
 const STORED = '9192ccf592b641514542415145425151474241514542415145424151aa7365676d656e742e6d73';
 
 test('ImpliedConfig has a fixed encoding', () => {
-  expect(Buffer.from(encodeRecords([RECORD], 24)).toString('hex')).toBe(STORED);
-  expect(decodeRecords(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
+  expect(Buffer.from(METADATA_FORMAT.encode([RECORD], 24)).toString('hex')).toBe(STORED);
+  expect(METADATA_FORMAT.decode(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
 });
 
 test('a snapshot keeps the mark, and setting the config removes it', () => {
   const config = { ...RECORD, type: 'Config', value: '5' } as const;
-  const image = MetadataImage.EMPTY.apply([{ type: 'Topic', name: 't', topicId }, config, RECORD], 1);
-  const loaded = MetadataImage.EMPTY.apply([...topics.recordsOf(image)] as MetadataRecord[], 1);
+  const image = EMPTY_IMAGE.apply([{ type: 'Topic', name: 't', topicId }, config, RECORD], 1);
+  const loaded = EMPTY_IMAGE.apply([...topics.recordsOf(image)] as MetadataRecord[], 1);
   expect(loaded.topicByName('t')?.impliedConfigs).toEqual(['segment.ms']);
   expect(loaded.apply([config], 2).topicByName('t')).not.toHaveProperty('impliedConfigs');
 });

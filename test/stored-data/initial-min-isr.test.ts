@@ -1,9 +1,9 @@
 /** The record that marks the `min.insync.replicas` that the cluster chose. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords, type MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { topics } from '../../src/cluster/metadata/sections/topics.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
@@ -11,18 +11,18 @@ const RECORD = { type: 'InitialMinIsr', topicId, value: 2 } as const;
 const STORED = '9192ccbe92b64151454241514542515147424151454241514542415102';
 
 test('InitialMinIsr has a fixed encoding', () => {
-  expect(Buffer.from(encodeRecords([RECORD], 20)).toString('hex')).toBe(STORED);
-  expect(decodeRecords(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
+  expect(Buffer.from(METADATA_FORMAT.encode([RECORD], 20)).toString('hex')).toBe(STORED);
+  expect(METADATA_FORMAT.decode(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
 });
 
 test('a snapshot keeps the value while a default overrides it', () => {
   const common = { type: 'BrokerConfig', brokerId: -1, name: 'min.insync.replicas' } as const;
-  const image = MetadataImage.EMPTY.apply(
+  const image = EMPTY_IMAGE.apply(
     [{ type: 'Topic', name: 't', topicId }, RECORD, { ...common, value: '3' }],
     1,
   );
   const stored = [...topics.recordsOf(image)] as MetadataRecord[];
-  const loaded = MetadataImage.EMPTY.apply([...stored, { ...common, value: '3' }], 1);
+  const loaded = EMPTY_IMAGE.apply([...stored, { ...common, value: '3' }], 1);
   expect(loaded.topicByName('t')?.config.minInsyncReplicas).toBe(3);
   expect(loaded.apply([{ ...common, value: null }], 2).topicByName('t')?.config.minInsyncReplicas).toBe(2);
 });

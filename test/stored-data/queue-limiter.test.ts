@@ -1,10 +1,9 @@
 /** The record of an owner's part in the limits of its queue. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import { shareConfigOf } from '../../src/cluster/metadata/group-settings.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { queueLimiters } from '../../src/cluster/metadata/sections/queue-limiters.ts';
+import { shareConfigOf } from '../../src/cluster/metadata/share-config.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
@@ -25,12 +24,12 @@ const STORED =
   '9192ccd29aa171b6415145424151454251514742415145424151454241510102940304cd01f4c306c207930809c3930a0bc2';
 
 test('QueueLimiter has a fixed encoding', () => {
-  expect(Buffer.from(encodeRecords([RECORD], 23)).toString('hex')).toBe(STORED);
-  expect(decodeRecords(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
+  expect(Buffer.from(METADATA_FORMAT.encode([RECORD], 23)).toString('hex')).toBe(STORED);
+  expect(METADATA_FORMAT.decode(Buffer.from(STORED, 'hex'))).toEqual([RECORD]);
 });
 
 test('the limits are part of a snapshot, and end with the status topic', () => {
-  const image = MetadataImage.EMPTY.apply([{ type: 'Topic', name: 'q.status', topicId }, RECORD], 1);
+  const image = EMPTY_IMAGE.apply([{ type: 'Topic', name: 'q.status', topicId }, RECORD], 1);
   expect([...queueLimiters.recordsOf(image)]).toEqual([RECORD]);
   expect(shareConfigOf(image, 'q').concurrencyLimit).toBe(3);
   expect(shareConfigOf(image.apply([{ type: 'RemoveTopic', topicId }], 2), 'q').concurrencyLimit).toBe(0);

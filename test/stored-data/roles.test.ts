@@ -3,10 +3,9 @@
 import { expect, test } from 'vitest';
 import { alterRole } from '../../src/cluster/controller/access/acls.ts';
 import { sealStandby } from '../../src/cluster/controller/standbys/cuts.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { rolesIn } from '../../src/cluster/metadata/roles.ts';
 import { roles } from '../../src/cluster/metadata/sections/roles.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { flowMessage } from '../../src/protocol/queues/job-calls.ts';
 
 const ROLE = { principal: 'User:a', role: 'worker', name: 'q', options: 'queue=r' };
@@ -18,8 +17,8 @@ const FIELDS = '94a6557365723a61a6776f726b6572a171a771756575653d72';
 const STORED = `9292cce6${FIELDS}92cce7${FIELDS}`;
 
 test('Role and RemoveRole have a fixed encoding', () => {
-  expect(Buffer.from(encodeRecords(RECORDS, 24)).toString('hex')).toBe(STORED);
-  expect(decodeRecords(Buffer.from(STORED, 'hex'))).toEqual(RECORDS);
+  expect(Buffer.from(METADATA_FORMAT.encode(RECORDS, 24)).toString('hex')).toBe(STORED);
+  expect(METADATA_FORMAT.decode(Buffer.from(STORED, 'hex'))).toEqual(RECORDS);
 });
 
 test('a stored marker is a role, and the next grant makes it a record', () => {
@@ -33,7 +32,7 @@ test('a stored marker is a role, and the next grant makes it a record', () => {
     operation: 8,
     permissionType: 2,
   } as const;
-  const before = MetadataImage.EMPTY.apply([marker, { type: 'CatalogueLevel', level: 24 }], 1);
+  const before = EMPTY_IMAGE.apply([marker, { type: 'CatalogueLevel', level: 24 }], 1);
   expect(rolesIn(before)).toEqual([ROLE]);
   const { image } = alterRole(before, { ...ROLE, added: [], removed: [] }).draft;
   expect(image.acls.size).toBe(0);
@@ -60,7 +59,7 @@ test("a feeder's deferred items take effect with the seal, and one without data 
     }) as const;
   const item = (key: string, data: Uint8Array) =>
     ({ type: 'StandbyItem', mirror, key, isOwn: false, data }) as const;
-  const before = MetadataImage.EMPTY.apply(
+  const before = EMPTY_IMAGE.apply(
     [
       { type: 'CatalogueLevel', level: 24 },
       {
@@ -78,9 +77,9 @@ test("a feeder's deferred items take effect with the seal, and one without data 
         keptPrincipals: [],
       },
       acl('User:a'),
-      item('acl a', encodeRecords([acl('User:a')], 24)),
+      item('acl a', METADATA_FORMAT.encode([acl('User:a')], 24)),
       item('deferred acl a', new Uint8Array(0)),
-      item('deferred acl b', encodeRecords([acl('User:b')], 24)),
+      item('deferred acl b', METADATA_FORMAT.encode([acl('User:b')], 24)),
     ],
     1,
   );

@@ -5,8 +5,8 @@ import { copySessionEnd, endSessions } from '../../src/cluster/controller/access
 import { Draft } from '../../src/cluster/controller/draft.ts';
 import { followUser } from '../../src/cluster/controller/standbys/access.ts';
 import { changedItems } from '../../src/cluster/metadata/followed-items.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords, type RecordOf } from '../../src/cluster/metadata/records.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { RecordOf } from '../../src/cluster/metadata/records.ts';
 import {
   credentialsOf,
   passwordsOf,
@@ -15,6 +15,7 @@ import {
 import { sessionEnds } from '../../src/cluster/metadata/sections/session-ends.ts';
 import { endInItemKey, sessionEndKey } from '../../src/cluster/metadata/session-end-keys.ts';
 import { selectionOf } from '../../src/cluster/metadata/standby-selection.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const keys = (byte: number) => ({ storedKey: Uint8Array.of(byte), serverKey: Uint8Array.of(byte + 1) });
 const USER = {
@@ -28,24 +29,24 @@ const ROTATING = { ...USER, ...keys(2), passwordId: 7, previous: { ...keys(4), p
 const END = { type: 'SessionEnd', key: 'User:*', atMs: 8 } as const;
 const RECORDS = [ROTATING, END, { type: 'RemoveSessionEnd', key: 'b' }] as const;
 const STORED = '93922098a16101c40101cd1000c40102c401030793c40104c401050692ccdc92a6557365723a2a0892ccdd91a162';
-const EMPTY = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: 24 }], 1);
+const EMPTY = EMPTY_IMAGE.apply([{ type: 'CatalogueLevel', level: 24 }], 1);
 
 test('the records have a fixed encoding, and are part of a snapshot', () => {
-  expect(Buffer.from(encodeRecords(RECORDS, 24)).toString('hex')).toBe(STORED);
-  const image = EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(STORED, 'hex'))), 2);
+  expect(Buffer.from(METADATA_FORMAT.encode(RECORDS, 24)).toString('hex')).toBe(STORED);
+  const image = EMPTY.apply(METADATA_FORMAT.decode(Uint8Array.from(Buffer.from(STORED, 'hex'))), 2);
   expect([...scramCredentials.recordsOf(image), ...sessionEnds.recordsOf(image)]).toEqual([ROTATING, END]);
 });
 
 test('an end with a sequence number has a fixed encoding, and is part of a snapshot', () => {
   const end = { ...END, sequence: 9, futureMs: 10 };
   const stored = '9192ccdc94a6557365723a2a08090a';
-  expect(Buffer.from(encodeRecords([end], 25)).toString('hex')).toBe(stored);
-  const image = EMPTY.apply(decodeRecords(Uint8Array.from(Buffer.from(stored, 'hex'))), 2);
+  expect(Buffer.from(METADATA_FORMAT.encode([end], 25)).toString('hex')).toBe(stored);
+  const image = EMPTY.apply(METADATA_FORMAT.decode(Uint8Array.from(Buffer.from(stored, 'hex'))), 2);
   expect([...sessionEnds.recordsOf(image)]).toEqual([end]);
 });
 
 test('a snapshot at level 25 gives an earlier end no sequence number', () => {
-  const image = EMPTY.apply(decodeRecords(encodeRecords([END], 25)), 2);
+  const image = EMPTY.apply(METADATA_FORMAT.decode(METADATA_FORMAT.encode([END], 25)), 2);
   expect([...sessionEnds.recordsOf(image)]).toEqual([END]);
 });
 
@@ -85,7 +86,7 @@ test('a name is stored as a digest, and reaches a standby in an item that any re
   const select = (image: MetadataImage) => selectionOf(image, { topicPatterns: all, groupPatterns: all });
   const { image } = endSessions(EMPTY, 'User:a', 8).draft;
   expect([...changedItems(select(EMPTY), select(image))]).toEqual([
-    { key: `ended ${key} 8`, data: encodeRecords([], 23) },
+    { key: `ended ${key} 8`, data: METADATA_FORMAT.encode([], 23) },
   ]);
   expect(endInItemKey(`ended ${key} 8`)).toEqual({ key, atMs: 8 });
 });

@@ -4,13 +4,14 @@
  * back and another reversal. The primary has since added a partition to `wide`, and deleted two topics and two queues, of
  * which the standby has recovered `shown`, and `again` exists again. The standby has the record `beyond`, but no cut with it.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
+import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../src/client/security.ts';
-import { decodeRecords, RECORDS } from '../../src/cluster/metadata/records.ts';
 import { decodeFrame } from '../../src/cluster/raft/wal-format.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { linkOf, savedIn, valuesIn } from '../connectors/mirror/links.ts';
@@ -28,9 +29,11 @@ test('the fixture has every record type of its feature level', () => {
     for (let frame = decodeFrame(wal, 1, 0); frame; frame = decodeFrame(wal, 1, frame.end))
       for (const record of frame.records)
         if (record.kind === 'entry' && record.entry.payload.length > 0)
-          for (const { type } of decodeRecords(record.entry.payload)) stored.add(type);
+          for (const { type } of METADATA_FORMAT.decode(record.entry.payload)) stored.add(type);
   }
-  const types = Object.keys(RECORDS).filter((type) => RECORDS[type].since === FEATURE_LEVEL.standbys);
+  const types = Object.keys(METADATA_FORMAT.records).filter(
+    (type) => METADATA_FORMAT.records[type].since === FEATURE_LEVEL.standbys,
+  );
   expect(types).toContain('StandbyCut');
   expect(types.filter((type) => !stored.has(type))).toEqual([]);
 });

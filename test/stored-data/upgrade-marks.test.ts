@@ -4,8 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords } from '../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
 import { readIdentity } from '../../src/server/membership/identity.ts';
 
@@ -15,9 +14,8 @@ const IGNORED_COMPRESSION =
 const IDENTITY = '{"nodeId":1,"directoryId":"AQEBAQEBAQEBAQEBAQEBAQ","expandsVariables":true}\n';
 
 test('an ignored compression.type stays ignored', () => {
-  const records = decodeRecords(Buffer.from(IGNORED_COMPRESSION, 'hex'));
-  const topicAfter = (count: number) =>
-    MetadataImage.EMPTY.apply(records.slice(0, count), 1).topicByName('t');
+  const records = METADATA_FORMAT.decode(Buffer.from(IGNORED_COMPRESSION, 'hex'));
+  const topicAfter = (count: number) => EMPTY_IMAGE.apply(records.slice(0, count), 1).topicByName('t');
   expect(topicAfter(2)?.config.compression).toBeDefined();
   expect(topicAfter(3)?.config.compression).toBeUndefined();
   expect(topicAfter(3)?.configs.get('compression.type')).toBe('lz4');

@@ -2,10 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../../src/cluster/metadata/records.ts';
 import { brokers } from '../../src/cluster/metadata/sections/brokers.ts';
 import { removedBrokers } from '../../src/cluster/metadata/sections/removed-brokers.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { LogRuns } from '../../src/server/membership/log-runs.ts';
 import { readStoredTime } from '../../src/server/time/stored-time.ts';
 import { writeAtomically } from '../../src/storage/log/files/file-helpers.ts';
@@ -33,8 +32,8 @@ const STORED =
 const RUNS = `runs 1\n${ID}\nstored\ncrc32c 5a9fb59b\n`;
 
 test('the records have a fixed encoding, and are part of a snapshot', () => {
-  expect(Buffer.from(encodeRecords([RUN, REMOVED, PARTITION], 25)).toString('hex')).toBe(STORED);
-  const before = MetadataImage.EMPTY.apply(
+  expect(Buffer.from(METADATA_FORMAT.encode([RUN, REMOVED, PARTITION], 25)).toString('hex')).toBe(STORED);
+  const before = EMPTY_IMAGE.apply(
     [
       { type: 'CatalogueLevel', level: 25 },
       { type: 'Topic', name: 't', topicId: ID },
@@ -51,7 +50,7 @@ test('the records have a fixed encoding, and are part of a snapshot', () => {
     ],
     1,
   );
-  const image = before.apply(decodeRecords(Uint8Array.from(Buffer.from(STORED, 'hex'))), 2);
+  const image = before.apply(METADATA_FORMAT.decode(Uint8Array.from(Buffer.from(STORED, 'hex'))), 2);
   expect([...brokers.recordsOf(image)]).toContainEqual(RUN);
   expect([...removedBrokers.recordsOf(image)]).toEqual([REMOVED]);
   expect(image.partition(ID, 0)).toEqual(PARTITION);

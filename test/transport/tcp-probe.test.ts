@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodePlatform } from '../../src/platform/node-platform.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
@@ -26,7 +26,7 @@ async function silentPeer(host: string, scheme: 'ws' | 'wss' = 'ws', network = n
     voters: () => [],
     platform: nodePlatform({ logger, network }),
     limits: { electionTimeoutMs: 1000, fetchBytesMax: 1024, requestBytesMax: 1024 },
-    image: () => MetadataImage.EMPTY,
+    image: () => EMPTY_IMAGE,
     mayDial: () => true,
     onDead: () => {},
   });

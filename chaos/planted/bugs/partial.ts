@@ -84,8 +84,8 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'cut-off node keeps its subscribers',
     row: 'a subscriber waits at a node that cannot reach a leader',
-    file: 'src/server/broker-context.ts',
-    replace: 'isOutOfTouch(node.store.image.broker(node.config.nodeId)?.degradation)',
+    file: 'src/live/feature.ts',
+    replace: 'isOutOfTouch(image().broker(nodeId)?.degradation)',
     by: 'false',
     scenario: 'brokenLink',
     seedsMax: 30,

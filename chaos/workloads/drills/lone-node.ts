@@ -1,8 +1,8 @@
 /** A cluster of one node beside the simulated cluster. Its records have no second replica. */
 
+import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import type { NodeConfigInput } from '../../../src/server/config/config.ts';
 import { nodeConfig } from '../../../src/server/config/config-check.ts';
-import { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
 import type { SimNode } from '../../sim/node.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';

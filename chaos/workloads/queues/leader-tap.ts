@@ -4,6 +4,7 @@
  */
 
 import type { OffsetRange } from '../../../src/cluster/metadata/share-ranges.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
@@ -21,7 +22,6 @@ import {
 import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../src/protocol/records/record-decoder.ts';
 import type { Confirmations } from '../../../src/queues/share/confirmations.ts';
-import type { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { type Acknowledge, positionOf } from '../../checker/queues/history.ts';
 import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';
 

@@ -6,9 +6,10 @@
 
 import { USER_PREFIX } from '../../cluster/metadata/followed-items.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { decodeRecords, type MetadataRecord } from '../../cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../cluster/metadata/records.ts';
 import { decodeSnapshotRecords } from '../../cluster/metadata/snapshot.ts';
 import type { WalRecord } from '../../cluster/raft/wal-format.ts';
+import { METADATA_FORMAT } from '../../node/metadata.ts';
 import { asError } from '../../platform/as-error.ts';
 import { HIDDEN } from '../../platform/text/passwords.ts';
 import type { JsonLines } from './json-lines.ts';
@@ -58,7 +59,8 @@ export class MetadataDump {
     await this.#out.write({ type: 'snapshot', file: path, ...shown, crc: crc.toString(16) });
     if (!isNewest || !this.#options.records || index < this.#options.from || data.length === 0) return;
     try {
-      for (const record of decodeSnapshotRecords(data)) await this.#record(record, { snapshot: index });
+      for (const record of decodeSnapshotRecords(data, METADATA_FORMAT))
+        await this.#record(record, { snapshot: index });
     } catch (error) {
       const reason = `its records cannot be read: ${asError(error).message}`;
       await this.#corruption({ type: 'damage', file: path, index, verdict: 'corrupt', reason });
@@ -117,7 +119,7 @@ export class MetadataDump {
     const row = { type: 'entry', position, ...entry, sizeBytes: payload.length };
     let records: MetadataRecord[];
     try {
-      records = decodeRecords(payload);
+      records = METADATA_FORMAT.decode(payload);
     } catch (error) {
       await this.#out.write(row);
       const reason = `its records cannot be read: ${asError(error).message}`;

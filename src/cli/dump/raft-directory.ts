@@ -1,8 +1,7 @@
 /** Reads a node's `raft/` directory without modifying it. */
 
 import { existsSync } from 'node:fs';
-import { MetadataImage } from '../../cluster/metadata/image.ts';
-import { decodeRecords } from '../../cluster/metadata/records.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
 import {
   listSnapshots,
@@ -13,6 +12,7 @@ import {
 import type { Entry } from '../../cluster/raft/types.ts';
 import { decodeFrame, isTornFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
 import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../node/metadata.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { readIfExists } from '../../storage/log/files/file-helpers.ts';
@@ -66,14 +66,15 @@ export async function readRaftDirectory(disk: Disk, dir: string): Promise<RaftDi
 /** Replays the metadata log up to its last entry, which may be uncommitted, or up to the first corruption. */
 export function imageOf({ snapshots, wal }: RaftDirectory): MetadataImage {
   const content = snapshots.at(-1)?.content;
-  let image = MetadataImage.EMPTY;
+  let image = EMPTY_IMAGE;
   let index = 0;
   try {
-    if (content && content.data.length > 0) image = decodeSnapshot(content.data, content.header.index);
+    if (content && content.data.length > 0)
+      image = decodeSnapshot(content.data, content.header.index, EMPTY_IMAGE);
     index = content?.header.index ?? 0;
     const entries = entriesOf(wal);
     for (let entry = entries.get(index + 1); entry; entry = entries.get(index + 1)) {
-      image = image.apply(decodeRecords(entry.payload), entry.index);
+      image = image.apply(METADATA_FORMAT.decode(entry.payload), entry.index);
       index = entry.index;
     }
   } catch {

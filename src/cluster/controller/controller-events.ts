@@ -2,8 +2,6 @@ import { withLogTexts } from '../../platform/logging/log-text.ts';
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
-import { FREEZE_STATE, freezeStateName } from '../../protocol/messages/freeze.ts';
-import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { failureImpacts } from '../../protocol/recovery/failure-impact.ts';
 import type { ClusterOperation } from '../../protocol/scaling/types.ts';
 import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
@@ -155,31 +153,5 @@ export function sampleRedundancy(
       partitions.filter(({ replicas }) => replicas.includes(id)),
     );
     sample(M.deadReplicas, held.length, String(id));
-  }
-}
-
-/** Reports the planned switch that is in progress, if there is one. */
-export function sampleFreezes(image: MetadataImage, wallMs: number, sample: Sample): void {
-  const freeze = image.freezes.find(({ state }) => state < FREEZE_STATE.moved);
-  if (freeze)
-    sample(M.switchSeconds, Math.max(0, wallMs - freeze.startedMs) / 1000, freezeStateName(freeze.state));
-}
-
-/** Reports the mirrors. The cluster does so, because a mirror process that is down cannot report its lag. */
-export function sampleMirrors(image: MetadataImage, wallMs: number, sample: Sample): void {
-  for (const { name, notes } of image.mirrors.values()) {
-    const topics = notes.filter(isTopicNote).length;
-    sample(M.mirrorNotes, topics, name, 'topic');
-    sample(M.mirrorNotes, notes.length - topics, name, 'other');
-  }
-  for (const topic of image.mirrorTopics.values()) {
-    if (topic.state === MIRROR_STATE.promoted || image.topics.get(topic.topicId)?.deleteAtMs) continue;
-    const labels = [topic.mirror, image.topics.get(topic.topicId)?.name ?? ''];
-    const isStopped = topic.state !== MIRROR_STATE.mirroring;
-    sample(M.mirrorLagRecords, topic.lagRecords, ...labels);
-    sample(M.mirrorLagSeconds, lagSecondsOf(topic, wallMs), ...labels);
-    sample(M.mirrorProblems, Number(isStopped), ...labels, 'stopped');
-    sample(M.mirrorProblems, Number(!isStopped && topic.problem !== ''), ...labels, 'retrying');
-    sample(M.mirrorProblems, Number(topic.warnings.length > 0), ...labels, 'warning');
   }
 }

@@ -17,27 +17,17 @@ import type { Api } from '../../protocol/api.ts';
 import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
-import { CreateTopics, type CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
-import { MirrorTopics } from '../../protocol/messages/mirror.ts';
-import { BeginRestore, RestoreState } from '../../protocol/messages/restore.ts';
-import { EndSessions } from '../../protocol/messages/sessions.ts';
-import { StoreStandbyCut } from '../../protocol/messages/standby.ts';
+import type { CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
-import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
+import type { MetadataRecord } from '../metadata/records.ts';
 import { type RevocationCheck, removeEndedSessions } from './access/console-sessions.ts';
 import { correctSessionEnds } from './access/session-ends.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
-import {
-  ControllerEvents,
-  sampleCluster,
-  sampleFreezes,
-  sampleMirrors,
-  sampleOperation,
-  sampleRedundancy,
-} from './controller-events.ts';
+import { ControllerEvents, sampleCluster, sampleOperation, sampleRedundancy } from './controller-events.ts';
 import { ControllerCore } from './core.ts';
+import type { ControllerFeature } from './deciders.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
 import { OperationDriver, type OperationPorts } from './operations/driver.ts';
@@ -48,10 +38,6 @@ import { raiseMinIsr, topicsWithoutMinIsr } from './topics/unset-min-isr.ts';
 
 const MIN_ISR_REVIEW_MS = 5_000;
 const SESSIONS_REVIEW_MS = 5_000;
-/** These requests store dates from which something is revoked or deleted, so they wait for the first agreement. */
-const DATED_API_KEYS = new Set(
-  [EndSessions, RestoreState, MirrorTopics, StoreStandbyCut].map(({ key }) => key),
-);
 
 const TOPIC_ID_BYTES = 16;
 
@@ -69,6 +55,7 @@ export interface ControllerShellOptions {
   readonly voterIds?: () => readonly number[];
   /** Transfers the Raft leadership to another voter. */
   readonly resign?: (reason: string) => void;
+  readonly features?: readonly ControllerFeature[];
   readonly operationPorts: OperationPorts;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -138,8 +125,9 @@ export class Controller {
       if (term) sampleRedundancy(term.applied, options.voterIds?.() ?? [], term.core.dead.ids, sample);
       if (term) sample(CONTROLLER_METRICS.consoleSessions, term.applied.consoleSessions.size);
       if (term) sampleOperation(term.core.operations.status(term.applied), sample);
-      if (term) sampleFreezes(term.applied, options.clock.wallMs(), sample);
-      if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
+      if (term)
+        for (const feature of options.features ?? [])
+          feature.sample?.(term.applied, options.clock.wallMs(), sample);
     });
   }
 
@@ -171,10 +159,11 @@ export class Controller {
   }
 
   #createCore(image: MetadataImage, before?: { id: number; contactMs: number }): ControllerCore {
-    const { clock, clusterId, voterIds = () => [] } = this.#options;
+    const { clock, clusterId, voterIds = () => [], features = [] } = this.#options;
     const nowMs = clock.monotonicMs();
     return new ControllerCore({
       config: this.#config,
+      features,
       clusterId: clusterId(),
       voterIds,
       image,
@@ -214,9 +203,11 @@ export class Controller {
   ): Promise<Response> {
     return this.#attempt((term) => {
       checkSender(request, context);
-      if (DATED_API_KEYS.has(api.key) && isTimeGuessed(this.#options.clock))
+      const { isDated, createsTopics } = term.core.deciderOf(api);
+      if (isDated && isTimeGuessed(this.#options.clock))
         throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', TIME_NOT_AGREED);
-      const entropy = this.#entropyFor(api, request, term.speculative);
+      const newTopics = createsTopics ? (request as CreateTopicsRequest).topics.length : 0;
+      const entropy = this.#entropyFor(newTopics, term.speculative);
       const decision = isolate(this.#isolationOf(term), () =>
         term.core.decide(api, term.speculative, request, entropy),
       );
@@ -423,7 +414,7 @@ export class Controller {
 
   /** Proposes the records of `draft` as one Raft entry and returns the index of that entry. */
   #append(term: Term, draft: Draft): number {
-    const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.featureLevel));
+    const index = this.#proposeEntry(draft.image.format.encode(draft.records, draft.image.featureLevel));
     if (!this.#leadership.isCurrent(term)) throw new UnknownOutcomeError();
     assert(index > draft.base.index, 'a proposal advances the log', { index, baseIndex: draft.base.index });
     const isExpectedIndex = index === draft.image.index;
@@ -441,11 +432,9 @@ export class Controller {
     }
   }
 
-  #entropyFor(api: { readonly key: number }, request: unknown, image: MetadataImage): Entropy {
+  #entropyFor(newTopics: number, image: MetadataImage): Entropy {
     const { random, clock } = this.#options;
-    const createsTopics = [CreateTopics.key, BeginRestore.key, MirrorTopics.key].includes(api.key);
-    const ids = createsTopics ? (request as CreateTopicsRequest).topics.length : 0;
-    const topicIds = Array.from({ length: ids }, () => uuidFrom(random.bytes(TOPIC_ID_BYTES)));
+    const topicIds = Array.from({ length: newTopics }, () => uuidFrom(random.bytes(TOPIC_ID_BYTES)));
     const secret = image.producerIdOwnership ? undefined : uuidFrom(random.bytes(TOPIC_ID_BYTES));
     return { topicIds, secret, start: random.float(), wallMs: clock.wallMs() };
   }

@@ -9,7 +9,8 @@
  * sessions is discarded when leadership is lost.
  */
 
-import type { Api } from '../../protocol/api.ts';
+import { assert } from '../../platform/assert.ts';
+import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { AdmitBroker } from '../../protocol/messages/admit-broker.ts';
 import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
@@ -34,26 +35,9 @@ import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
 import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
-import { AlterFreeze, DescribeFreezes } from '../../protocol/messages/freeze.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
-import {
-  DescribeMirrors,
-  MirrorHeartbeat,
-  MirrorPositions,
-  MirrorTopics,
-  PromoteMirror,
-} from '../../protocol/messages/mirror.ts';
-import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
-import { ReverseMirror, RewindMirror } from '../../protocol/messages/rewind.ts';
 import { EndSessions, RotatePassword } from '../../protocol/messages/sessions.ts';
-import {
-  DescribeHeldCut,
-  RecoverTopic,
-  RetireStandby,
-  SealStandby,
-  StoreStandbyCut,
-} from '../../protocol/messages/standby.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import { type Goal, goalOf } from '../../protocol/scaling/operation.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
@@ -70,6 +54,8 @@ import { SettingReports } from './brokers/node-settings.ts';
 import { BrokerSessions } from './brokers/sessions.ts';
 import { admitBroker, unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
+import type { ControllerFeature, Decider, Reviewer } from './deciders.ts';
+import { decider } from './deciders.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
 import { Operations } from './operations/operations.ts';
@@ -78,28 +64,13 @@ import { electLeaders, rebalanceLeaders } from './partitions/leaders.ts';
 import { alterReassignments, listReassignments } from './partitions/reassignments.ts';
 import { alterRemoteLog } from './partitions/remote-logs.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
-import { PriorityPlacement } from './queues/priority-placement.ts';
-import { alterFreeze, describeFreezes } from './recovery/freezes.ts';
-import {
-  describeMirrors,
-  mirrorHeartbeat,
-  mirrorPositions,
-  mirrorTopics,
-  promoteMirror,
-} from './recovery/mirrors.ts';
-import { checkNotMoved } from './recovery/moved-changes.ts';
-import { beginRestore, describeRestores, endRestore, restoreState } from './recovery/restores.ts';
-import { reverseMirror, rewindMirror } from './recovery/rewinds.ts';
-import { describeHeldCut, retireStandby, sealStandby, storeCut } from './standbys/cuts.ts';
-import { recoverTopic } from './standbys/topics.ts';
 import { alterConfigs, replaceConfigs } from './topics/topic-configs.ts';
 import { type Entropy, Topics } from './topics/topics.ts';
-
-type Decide = (image: MetadataImage, request: unknown, entropy: Entropy) => Decision<unknown>;
 
 /** The inputs of a newly active controller. `image` contains all changes made by its predecessors. */
 interface ControllerStart {
   readonly config: ControllerConfig;
+  readonly features: readonly ControllerFeature[];
   readonly clusterId: string;
   /** Returns the current voters of the quorum. */
   readonly voterIds: () => readonly number[];
@@ -124,11 +95,12 @@ export class ControllerCore {
   readonly #voterIds: () => readonly number[];
   readonly #sessions: BrokerSessions;
   readonly #brokers: Brokers;
-  readonly #deciders: ReadonlyMap<number, Decide>;
-  readonly #priorities = new PriorityPlacement();
+  readonly #deciders: ReadonlyMap<number, Decider>;
+  readonly #features: readonly ControllerFeature[];
+  readonly #reviewers: readonly Reviewer[];
   #sinceRebalanceMs = 0;
 
-  constructor({ config, clusterId, voterIds, image, nowMs, before }: ControllerStart) {
+  constructor({ config, features, clusterId, voterIds, image, nowMs, before }: ControllerStart) {
     const { brokerSessionTimeoutMs: sessionTimeoutMs, tickMs, producerIdBlockLength } = config;
     this.#config = config;
     this.#sessions = new BrokerSessions({ sessionTimeoutMs, tickMs, nowMs });
@@ -155,48 +127,31 @@ export class ControllerCore {
       unregister: (image, brokerId) => unregister(image, brokerId).draft,
     });
     this.operations = operations;
-    this.#deciders = new Map([
-      decider(StartClusterOperation, (image, goal, { wallMs }) =>
-        operations.start(image, goalOf(goal as Goal), Math.floor(wallMs)),
-      ),
-      decider(DescribeClusterOperation, (image) => operations.describe(image)),
-      decider(CancelClusterOperation, (image, { id }) => operations.cancel(image, id)),
-      decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy)),
+    const clientChanges = [
+      decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy), {
+        createsTopics: true,
+      }),
       decider(DeleteTopics, (image, request) => topics.delete(image, request)),
       decider(CreatePartitions, (image, request, { start }) => topics.addPartitions(image, request, start)),
       decider(IncrementalAlterConfigs, (image, request) => alterConfigs(image, request, config)),
       decider(AlterConfigs, (image, request) => replaceConfigs(image, request, config)),
-      decider(BeginRestore, (image, request, entropy) => beginRestore(image, request, entropy, topics)),
-      decider(RestoreState, (image, request, { wallMs }) => restoreState(image, request, wallMs, config)),
-      decider(EndRestore, endRestore),
-      decider(DescribeRestores, describeRestores),
-      decider(MirrorHeartbeat, (image, request, { wallMs }) =>
-        mirrorHeartbeat(image, request, wallMs, config.deleteDelayMsMax),
-      ),
-      decider(MirrorTopics, (image, request, entropy) =>
-        mirrorTopics(image, request, entropy, topics, config),
-      ),
-      decider(MirrorPositions, (image, request, { wallMs }) =>
-        mirrorPositions(image, request, wallMs, config),
-      ),
-      decider(PromoteMirror, (image, request, { wallMs }) => promoteMirror(image, request, wallMs)),
-      decider(DescribeMirrors, (image, { mirror }, { wallMs }) => describeMirrors(image, mirror, wallMs)),
-      decider(AlterFreeze, (image, request, { wallMs }) => alterFreeze(image, request, wallMs)),
-      decider(DescribeFreezes, (image, _, { wallMs }) => describeFreezes(image, wallMs)),
-      decider(RewindMirror, rewindMirror),
-      decider(ReverseMirror, (image, request, { wallMs }) => reverseMirror(image, request, wallMs)),
-      decider(StoreStandbyCut, (image, request, { wallMs }) => storeCut(image, request, wallMs, config)),
-      decider(DescribeHeldCut, describeHeldCut),
-      decider(SealStandby, (image, request, { wallMs }) => sealStandby(image, request, wallMs, config)),
-      decider(RetireStandby, (image, { name }, { wallMs }) => retireStandby(image, name, wallMs)),
-      decider(RecoverTopic, recoverTopic),
       decider(AlterRole, alterRole),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),
       decider(AlterUserScramCredentials, (image, request) => alterScramUsers(image, request, config)),
       decider(RotatePassword, rotatePassword),
-      decider(EndSessions, (image, { principal }, { wallMs }) => endSessions(image, principal, wallMs)),
+      decider(EndSessions, (image, { principal }, { wallMs }) => endSessions(image, principal, wallMs), {
+        isDated: true,
+      }),
+    ];
+    const deciders = [
+      ...clientChanges.map((each) => ({ ...each, isFreezable: true })),
+      decider(StartClusterOperation, (image, goal, { wallMs }) =>
+        operations.start(image, goalOf(goal as Goal), Math.floor(wallMs)),
+      ),
+      decider(DescribeClusterOperation, (image) => operations.describe(image)),
+      decider(CancelClusterOperation, (image, { id }) => operations.cancel(image, id)),
       decider(ElectLeaders, (image, request) => electLeaders(image, request, this.#brokers.logEnds)),
       decider(AlterPartition, alterPartition),
       decider(AlterRemoteLog, alterRemoteLog),
@@ -216,7 +171,19 @@ export class ControllerCore {
       decider(AllocateProducerIds, (image, request, { wallMs }) =>
         allocateProducerIds(image, request, producerIdBlockLength, wallMs),
       ),
-    ]);
+      ...features.flatMap((feature) => feature.deciders?.(config, topics) ?? []),
+    ];
+    this.#deciders = new Map(deciders.map((each) => [each.key, each]));
+    assert(this.#deciders.size === deciders.length, 'each API has one decider');
+    this.#features = features;
+    this.#reviewers = features.flatMap((feature) => feature.reviewer?.() ?? []);
+  }
+
+  /** @throws KafkaError if the controller does not serve the API */
+  deciderOf({ key, name }: Pick<AnyApi, 'key' | 'name'>): Decider {
+    const found = this.#deciders.get(key);
+    if (!found) throw new KafkaError('UNSUPPORTED_VERSION', `the controller does not serve ${name}`);
+    return found;
   }
 
   /** Dispatches a request to its handler. Throws a `KafkaError` if the request fails as a whole. */
@@ -226,12 +193,11 @@ export class ControllerCore {
     request: Request,
     entropy: Entropy,
   ): Decision<Response> {
-    const decide = this.#deciders.get(api.key);
-    if (!decide) throw new KafkaError('UNSUPPORTED_VERSION', `the controller does not serve ${api.name}`);
+    const { decide, isFreezable } = this.deciderOf(api);
     const decision = decide(image, request, entropy) as Decision<Response>;
-    if (FREEZABLE.has(api.key)) {
+    if (isFreezable) {
       checkNotFrozen(image, decision.draft.records, 'THROTTLING_QUOTA_EXCEEDED');
-      checkNotMoved(decision.draft, entropy.wallMs);
+      for (const feature of this.#features) feature.checkChange?.(decision.draft, entropy.wallMs);
     }
     return decision;
   }
@@ -250,8 +216,10 @@ export class ControllerCore {
     const elected = this.#brokers.electMissing(image);
     if (elected.records.length > 0) return elected;
     this.dead.review(image);
-    const followed = this.#priorities.review(image);
-    if (followed.records.length > 0) return followed;
+    for (const reviewer of this.#reviewers) {
+      const draft = reviewer.review(image);
+      if (draft.records.length > 0) return draft;
+    }
     if (!this.#config.autoLeaderRebalance) return fenced;
     if (this.#sinceRebalanceMs < this.#config.leaderRebalanceIntervalMs) return fenced;
     const { leaderRebalanceIntervalMs, leaderRebalancePartitionsMax } = this.#config;
@@ -282,31 +250,4 @@ export class ControllerCore {
   brokerUnreachable(image: MetadataImage, brokerId: number): Draft {
     return this.#brokers.fenceUnreachable(image, brokerId);
   }
-}
-
-/** The changes by clients that a freeze can reject. Nodes and mirrors must go on working in a frozen cluster. */
-const FREEZABLE: ReadonlySet<number> = new Set(
-  [
-    CreateTopics,
-    DeleteTopics,
-    CreatePartitions,
-    IncrementalAlterConfigs,
-    AlterConfigs,
-    RestoreState,
-    EndRestore,
-    AlterRole,
-    CreateAcls,
-    DeleteAcls,
-    AlterClientQuotas,
-    AlterUserScramCredentials,
-    RotatePassword,
-    EndSessions,
-  ].map(({ key }) => key),
-);
-
-function decider<Request, Response>(
-  api: Api<Request, Response>,
-  decide: (image: MetadataImage, request: Request, entropy: Entropy) => Decision<Response>,
-): [number, Decide] {
-  return [api.key, (image, request, entropy) => decide(image, request as Request, entropy)];
 }

@@ -14,7 +14,7 @@ import {
   needsClusterDefaults,
   QUEUE_CONTROL_CONFIGS,
 } from '../metadata/group-config.ts';
-import { settingsOf, shareConfigOf } from '../metadata/group-settings.ts';
+import { settingsOf } from '../metadata/group-settings.ts';
 import { ALL_BROKERS } from '../metadata/sections/broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
 import type { Draft } from './draft.ts';
@@ -67,14 +67,7 @@ export function alterGroup(
   const conflict = !isCopy && groupConfigsConflict(settingsOf(draft.image, groupId, overrides), configs);
   if (conflict) throw new KafkaError('INVALID_CONFIG', conflict);
   draft.pushAll(records);
-  // Without fairness, no leader would ever expire the postponements and intervals of the keys.
-  if (draft.image.keyUsages.has(groupId) && !shareConfigOf(draft.image, groupId).fairness)
-    draft.push({
-      type: 'ShareKeyUsage',
-      groupId,
-      keys: [],
-      expiry: { nowMs: Number.MAX_SAFE_INTEGER, intervalMs: 0 },
-    });
+  draft.pushAll(draft.image.rules.afterGroupConfigs(draft.image, groupId));
   draft.note({ groupId, configs }, 'Altered the configs of a group');
 }
 

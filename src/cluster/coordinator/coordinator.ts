@@ -30,7 +30,6 @@ import { AlterMissedDeletions } from '../../protocol/messages/missed-deletions.t
 import { OffsetCommit } from '../../protocol/messages/offset-commit.ts';
 import { OffsetDelete } from '../../protocol/messages/offset-delete.ts';
 import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
-import { ShareGroupHeartbeat } from '../../protocol/messages/share-group-heartbeat.ts';
 import { StreamsGroupDescribe } from '../../protocol/messages/streams-group-describe.ts';
 import { StreamsGroupHeartbeat } from '../../protocol/messages/streams-group-heartbeat.ts';
 import { SyncGroup } from '../../protocol/messages/sync-group.ts';
@@ -45,8 +44,9 @@ import type { DelayedResponse } from './classic/responses.ts';
 import { reasonOf, rebalancesIn } from './consumer/rebalances.ts';
 import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
+import type { GroupSessions } from './core.ts';
 import { GroupCoordinatorCore } from './core.ts';
-import type { ClientInfo, Connection, Now } from './decision.ts';
+import type { ClientInfo, Connection, Decision, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
 import { describeClassicGroup, describeGroup, listGroups } from './describe.ts';
 import { GroupLog, type MetadataLog } from './group-log.ts';
@@ -55,7 +55,6 @@ import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import { decideMissedDeletions } from './missed-deletions.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
-import { type ListOffsetsAt, ShareCoordinator } from './share/coordinator.ts';
 import { SteppedJobs } from './stepped-jobs.ts';
 import type { LiveGroups } from './subscriptions.ts';
 import { sampleGroups } from './usage.ts';
@@ -77,8 +76,26 @@ export interface GroupCoordinatorOptions {
   readonly limits?: Partial<GroupLimits>;
   /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
   readonly canDescribeTopic?: CanDescribe;
-  /** Queries partition leaders. Without it, the lags of share groups are reported as unknown. */
-  readonly listOffsets?: ListOffsetsAt;
+}
+
+type MemberRequest = Pick<RequestOf<typeof ConsumerGroupHeartbeat>, 'groupId' | 'memberId' | 'memberEpoch'>;
+
+/** What the coordinator offers the feature that serves another kind of group. */
+export interface GroupHost<Sessions> {
+  readonly sessions: Sessions;
+  readonly limits: GroupLimits;
+  /** Runs a handler in the coordinator's current term, and turns a failure into the API's error response. */
+  handle<Request extends object, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+    run: (term: { readonly log: GroupLog }) => Promise<Response>,
+  ): Promise<Response>;
+  /** Commits the decision on a member's heartbeat. `exceeded` is a limit that is reported without a rejection. */
+  heartbeat<Request extends MemberRequest, Response extends { readonly memberEpoch: number }>(
+    api: Api<Request, Response>,
+    request: Request,
+    decide: (image: MetadataImage, now: Now) => Decision<Response> & { readonly exceeded?: LimitError },
+  ): Promise<Response>;
 }
 
 /** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
@@ -94,8 +111,6 @@ interface Term {
  * The group coordinator. Unless this node is the active controller, every request fails with NOT_COORDINATOR.
  */
 export class GroupCoordinator {
-  /** Serves the state of share partitions. */
-  readonly shares: ShareCoordinator;
   readonly #log: MetadataLog;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -133,16 +148,11 @@ export class GroupCoordinator {
         this.#waiting.rejectAll(new KafkaError('NOT_COORDINATOR'));
       },
     });
-    this.shares = new ShareCoordinator({
-      clock: options.clock,
-      logger: options.logger,
-      limits: this.#limits,
-      listOffsets: options.listOffsets,
-      handle: (api, request, run) => this.#handle(api, request, run),
-    });
     meter.onScrape((sample) => {
       const { term } = this.#leadership;
-      if (term) sampleGroups(term.log.image(), this.#limits, sample);
+      if (!term) return;
+      sampleGroups(term.log.image(), this.#limits, sample);
+      this.#core.sample(term.log.image(), sample);
     });
   }
 
@@ -186,25 +196,26 @@ export class GroupCoordinator {
     });
   }
 
-  /** Handles ShareGroupHeartbeat. */
-  shareHeartbeat(
-    request: RequestOf<typeof ShareGroupHeartbeat>,
-    client: ClientInfo,
-  ): Promise<ResponseOf<typeof ShareGroupHeartbeat>> {
-    return this.#handle(ShareGroupHeartbeat, request, async (term) => {
-      const decision = this.#core.shareHeartbeat(term.log.image(), request, client, this.#now());
-      if (decision.exceeded) this.#failures.reportLimit(decision.exceeded, { groupId: request.groupId });
-      return await this.#advance(term, request, { responses: [], ...decision });
-    });
+  /** Lets a feature serve another kind of group within this coordinator's terms. */
+  addKind<Sessions extends GroupSessions>(create: (limits: GroupLimits) => Sessions): GroupHost<Sessions> {
+    const sessions = create(this.#limits);
+    this.#core.addKind(sessions);
+    return {
+      sessions,
+      limits: this.#limits,
+      handle: (api, request, run) => this.#handle(api, request, run),
+      heartbeat: (api, request, decide) =>
+        this.#handle(api, request, async (term) => {
+          const decision = decide(term.log.image(), this.#now());
+          if (decision.exceeded) this.#failures.reportLimit(decision.exceeded, { groupId: request.groupId });
+          return await this.#advance(term, request, { responses: [], ...decision });
+        }),
+    };
   }
 
   async #advance<Reply extends { readonly memberEpoch: number }>(
     term: Term,
-    {
-      groupId,
-      memberId,
-      memberEpoch,
-    }: Pick<RequestOf<typeof ConsumerGroupHeartbeat>, 'groupId' | 'memberId' | 'memberEpoch'>,
+    { groupId, memberId, memberEpoch }: MemberRequest,
     decision: Outcome & { readonly reply: Reply },
   ): Promise<Reply> {
     const { records, reply } = decision;

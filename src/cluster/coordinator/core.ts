@@ -8,12 +8,13 @@
  * - In a consumer group (`consumer/`, KIP-848), the coordinator assigns them. Classic members may take part,
  *   and `migration.ts` converts between the two kinds.
  * - A streams group (`streams/`, KIP-1071) builds on a consumer group to assign Kafka Streams tasks.
- * - In a share group (`share/`, KIP-932), all members read all partitions, and the leaders lock single records.
+ * - In a share group (KIP-932), all members read all partitions. A feature serves it, through `GroupSessions`.
  *
  * The image includes uncommitted entries, so a decision can build on the previous one without waiting for it.
  * Responses are sent in log order.
  */
 
+import type { Sample } from '../../platform/ports.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -25,7 +26,6 @@ import type { HeartbeatRequest, HeartbeatResponse } from '../../protocol/message
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { LeaveGroupRequest, LeaveGroupResponse } from '../../protocol/messages/leave-group.ts';
 import type { OffsetCommitRequest } from '../../protocol/messages/offset-commit.ts';
-import type { ShareGroupHeartbeatRequest } from '../../protocol/messages/share-group-heartbeat.ts';
 import type {
   StreamsGroupHeartbeatRequest,
   StreamsGroupHeartbeatResponse,
@@ -39,6 +39,7 @@ import { ClassicGroups, type Outcome } from './classic/classic-groups.ts';
 import { type JoinContext, JoinRejection } from './classic/joining.ts';
 import { type DelayedResponse, rejectedJoin } from './classic/responses.ts';
 import { ClassicMembers, namedMember } from './consumer/classic-members.ts';
+import type { Removal } from './consumer/consumer-groups.ts';
 import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
 import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
@@ -47,7 +48,6 @@ import { checkMemberProtocol, checkNoShareGroup, hasServerAssignedMembers } from
 import type { GroupLimits } from './limits.ts';
 import { shouldDowngrade, toClassicGroup, toConsumerGroup } from './migration.ts';
 import { checkCommitter, decideCommit } from './offsets.ts';
-import { ShareGroups } from './share/share-groups.ts';
 import { describeStreamsGroup } from './streams/describe.ts';
 import { StreamsGroups } from './streams/streams-groups.ts';
 import { admitGroup, checkGroupId, checkJoin, checkLevel, JOIN_EPOCH } from './validate.ts';
@@ -64,6 +64,18 @@ export interface Due extends Outcome {
  */
 type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
+/** The member sessions of a kind of group that a feature serves. */
+export interface GroupSessions {
+  /** Starts a session for every stored member when this node becomes the active controller. */
+  reset(image: MetadataImage, now: Now): void;
+  /** Removes the members whose sessions have expired. */
+  tick(image: MetadataImage, now: Now): Removal[];
+  disconnected(groupId: string, memberId: string, connectionId: number, now: Now): void;
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number;
+  /** Reports gauges while this node is the coordinator. */
+  sample(image: MetadataImage, sample: Sample): void;
+}
+
 const NO_RESPONSES: readonly DelayedResponse[] = [];
 
 export class GroupCoordinatorCore {
@@ -72,7 +84,7 @@ export class GroupCoordinatorCore {
   readonly #classicMembers: ClassicMembers;
   readonly #classic: ClassicGroups;
   readonly #streams: StreamsGroups;
-  readonly #share: ShareGroups;
+  readonly #others: GroupSessions[] = [];
 
   constructor(limits: GroupLimits, canDescribeTopic?: CanDescribe) {
     this.#limits = limits;
@@ -80,14 +92,22 @@ export class GroupCoordinatorCore {
     this.#classicMembers = new ClassicMembers(this.#consumer);
     this.#classic = new ClassicGroups(limits);
     this.#streams = new StreamsGroups(limits, this.#consumer);
-    this.#share = new ShareGroups(limits);
+  }
+
+  /** Adds a kind of group that a feature serves. */
+  addKind(sessions: GroupSessions): void {
+    this.#others.push(sessions);
+  }
+
+  sample(image: MetadataImage, sample: Sample): void {
+    for (const other of this.#others) other.sample(image, sample);
   }
 
   /** Starts a new session for every stored member when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
     this.#consumer.reset(image, now, predecessor);
     this.#classic.reset(image, now);
-    this.#share.reset(image, now);
+    for (const other of this.#others) other.reset(image, now);
   }
 
   /**
@@ -152,17 +172,6 @@ export class GroupCoordinatorCore {
   /** Describes a streams group, including the changelog offsets that its members have reported. */
   describeStreams(image: MetadataImage, groupId: string): ReturnType<typeof describeStreamsGroup> {
     return describeStreamsGroup(image, groupId, this.#consumer.planner);
-  }
-
-  /** Handles ShareGroupHeartbeat (KIP-932). */
-  shareHeartbeat(
-    image: MetadataImage,
-    request: ShareGroupHeartbeatRequest,
-    client: ClientInfo,
-    now: Now,
-  ): ReturnType<ShareGroups['heartbeat']> {
-    checkLevel(image, FEATURE_LEVEL.shareGroups);
-    return this.#share.heartbeat(image, request, client, now);
   }
 
   join(image: MetadataImage, joining: JoinContext, now: Now): Outcome {
@@ -258,14 +267,14 @@ export class GroupCoordinatorCore {
   /** Called when the heartbeat connection of a consumer-protocol or share member closes. */
   disconnected(groupId: string, memberId: string, connectionId: number, now: Now): void {
     this.#consumer.disconnected(groupId, memberId, connectionId, now);
-    this.#share.disconnected(groupId, memberId, connectionId, now);
+    for (const other of this.#others) other.disconnected(groupId, memberId, connectionId, now);
   }
 
   /** Returns the id of the newest connection on which a member has sent a kind of request, or -1. */
   newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
     return Math.max(
       this.#consumer.newestConnectionId(groupId, memberId, kind),
-      this.#share.newestConnectionId(groupId, memberId, kind),
+      ...this.#others.map((other) => other.newestConnectionId(groupId, memberId, kind)),
       kind === 'commit' ? (this.#classic.get(groupId)?.lastCommitConnectionId(memberId) ?? -1) : -1,
     );
   }
@@ -336,7 +345,8 @@ export class GroupCoordinatorCore {
       const records = this.#withDowngrade(image, removal.groupId, removal.records, now);
       due.push({ ...removal, records, responses: NO_RESPONSES });
     }
-    for (const removal of this.#share.tick(image, now)) due.push({ ...removal, responses: NO_RESPONSES });
+    for (const other of this.#others)
+      for (const removal of other.tick(image, now)) due.push({ ...removal, responses: NO_RESPONSES });
     // Normally only classic groups with an expired deadline are visited. If this node was paused or
     // overloaded, visit all of them and extend their deadlines by the length of the pause.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {

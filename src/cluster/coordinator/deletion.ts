@@ -4,8 +4,7 @@ import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/er
 import type { DeleteGroupsResponse } from '../../protocol/messages/delete-groups.ts';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../../protocol/messages/offset-delete.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/reading/consumer-protocol.ts';
-import type { MetadataImage, TopicImage } from '../metadata/image.ts';
-import { retireOffsets } from '../metadata/job-offsets.ts';
+import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { checkNoShareGroup, rulesOf } from './group-kinds.ts';
 import { isEmpty, type LiveGroups, type PhaseOf, subscribedTopics } from './subscriptions.ts';
@@ -20,21 +19,18 @@ export function decideDeleteGroups(
   phaseOf: PhaseOf,
 ): { records: MetadataRecord[]; response: DeleteGroupsResponse } {
   const records: MetadataRecord[] = [];
-  const jobTopics: TopicImage[] = [];
+  const removed: string[] = [];
   const results = [...new Set(groupIds)].map((groupId) => {
     const group = image.groups.get(groupId);
     if ((phaseOf(groupId) ?? 'Empty') !== 'Empty' || (group && !isEmpty(group, phaseOf)))
       return { groupId, errorCode: ERROR_CODE.NON_EMPTY_GROUP };
     if (!group) return { groupId, errorCode: ERROR_CODE.GROUP_ID_NOT_FOUND };
     records.push({ type: 'RemoveGroup', groupId });
-    for (const topicId of [...(image.shareStates.get(groupId)?.keys() ?? [])].sort()) {
-      const topic = image.topics.get(topicId);
-      if (topic?.config.queueGroup === groupId) jobTopics.push(topic);
-    }
+    removed.push(groupId);
     return { groupId, errorCode: ERROR_CODE.NONE };
   });
   return {
-    records: [...retireOffsets(image, jobTopics), ...records],
+    records: [...image.rules.beforeGroupRemoval(image, removed), ...records],
     response: { throttleTimeMs: 0, results },
   };
 }

@@ -218,7 +218,7 @@ export function expiredOffsets(
   const records: MetadataRecord[] = [];
   for (const group of groups) {
     // The offsets of a share group never expire (KIP-932).
-    if (image.shareStates.has(group.id)) continue;
+    if (image.rules.keepsGroup(image, group.id)) continue;
     const committed = new Set(
       [...group.offsets.keys()].flatMap((id) => resolveTopic(image, id, '')?.name ?? []),
     );

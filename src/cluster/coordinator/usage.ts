@@ -37,8 +37,6 @@ export function sampleGroups(image: MetadataImage, limits: GroupLimits, sample: 
   sample(limitUsage, groups.size / limits.groupsMax, 'groupsMax');
   sample(limitUsage, largestShare / limits.groupsPerPrincipalMax, 'groupsPerPrincipalMax');
   sample(limitUsage, mostMembers / limits.groupMembersMax, 'groupMembersMax');
-  sample(limitUsage, image.sharePartitionCount / limits.sharePartitionsMax, 'sharePartitionsMax');
-  sample(limitUsage, image.shareRangeCount / limits.shareRangesMax, 'shareRangesMax');
 }
 
 export function sampleTransactions(

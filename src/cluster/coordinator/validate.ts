@@ -4,7 +4,6 @@ import { KafkaError } from '../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
-import type { ShareGroupHeartbeatRequest } from '../../protocol/messages/share-group-heartbeat.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { shareOf } from '../metadata/shares.ts';
@@ -120,17 +119,6 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
       `unknown assignor ${JSON.stringify(request.serverAssignor)}; supported assignors: ${[...ASSIGNORS.keys()].join(', ')}`,
     );
   }
-}
-
-/** Validates a ShareGroupHeartbeat request, whose fields are a subset of ConsumerGroupHeartbeat's. */
-export function checkShareHeartbeat(request: ShareGroupHeartbeatRequest, limits: GroupLimits): void {
-  if (request.memberEpoch === JOIN_EPOCH && !request.subscribedTopicNames?.length)
-    throw new KafkaError('INVALID_REQUEST', 'a join must name the subscribed topics');
-  // V8 creates a hidden class for each object that adds fields after a leading spread.
-  checkHeartbeat(
-    { instanceId: null, rebalanceTimeoutMs: -1, serverAssignor: null, topicPartitions: null, ...request },
-    limits,
-  );
 }
 
 function heartbeatProblem(request: ConsumerGroupHeartbeatRequest): string | undefined {

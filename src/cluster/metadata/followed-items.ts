@@ -6,9 +6,10 @@
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { CutItem } from '../../protocol/messages/standby.ts';
+import type { MetadataFormat } from './format.ts';
 import { inOrder } from './in-order.ts';
 import type { PersistentMap } from './persistent-map.ts';
-import { encodeRecords, type MetadataRecord } from './records.ts';
+import type { MetadataRecord } from './records.ts';
 import { entryAt, isFeeder } from './roles.ts';
 import { endItemKey } from './session-end-keys.ts';
 import type { Selection } from './standby-selection.ts';
@@ -29,19 +30,20 @@ export const ACL_PREFIX = 'acl ';
  * A source that is upgraded first must still write records that its standby can decode. Only a queue with fairness,
  * whose configs an older standby rejects too, needs a higher level.
  */
-function encoded(records: readonly MetadataRecord[]): Uint8Array {
+function encodeItem(format: MetadataFormat, records: readonly MetadataRecord[]): Uint8Array {
   // Without the old password of a rotation, a switch would lock out the clients that still use it.
   if (records.some((record) => record.type === 'ScramCredential' && record.previous))
-    return encodeRecords(records, FEATURE_LEVEL.sessions);
+    return format.encode(records, FEATURE_LEVEL.sessions);
   const isPacked = records.some(
     (record) => record.type === 'SharePartition' && record.ranges.some(({ finishedBits }) => finishedBits),
   );
-  return encodeRecords(records, isPacked ? FEATURE_LEVEL.keyFairness : FEATURE_LEVEL.standbys);
+  return format.encode(records, isPacked ? FEATURE_LEVEL.keyFairness : FEATURE_LEVEL.standbys);
 }
 
 /** Yields each item that is new, changed or removed, and undefined for a group that was compared in vain. */
 export function* changedItems(before: Selection, after: Selection): Generator<CutItem | undefined> {
   const [old, image] = [before.image, after.image];
+  const encoded = (records: readonly MetadataRecord[]) => encodeItem(image.format, records);
   for (const key of changedKeys(old.scramCredentials, image.scramCredentials)) {
     const credential = image.scramCredentials.get(key);
     yield {

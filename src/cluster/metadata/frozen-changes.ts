@@ -3,7 +3,7 @@
 import { FREEZE_STATE } from '../../protocol/messages/freeze.ts';
 import type { MetadataImage } from './image.ts';
 import type { MetadataRecord } from './records.ts';
-import { type FreezeImage, freezeError } from './sections/freezes.ts';
+import { type FreezeImage, freezeError, isFrozen } from './sections/freezes.ts';
 import type { TransactionImage } from './sections/transactions.ts';
 
 /**
@@ -42,8 +42,6 @@ function isFollowed(image: MetadataImage, { topics }: FreezeImage, record: Metad
     case 'Config':
     case 'RemoveTopic':
     case 'RemoveGroupOffsets':
-    case 'SharePartition':
-    case 'RemoveSharePartitions':
       return topics.has(record.topicId);
     case 'Topic':
     case 'PublishTopic':
@@ -59,7 +57,7 @@ function isFollowed(image: MetadataImage, { topics }: FreezeImage, record: Metad
     case 'ClientQuota':
       return true;
     default:
-      return false;
+      return topics.has(image.rules.progressTopicOf(record) ?? '');
   }
 }
 
@@ -75,3 +73,7 @@ export const transactionsIn = (image: MetadataImage, freeze: FreezeImage): Trans
           partitions.some(({ topicId }) => freeze.topics.has(topicId)) ||
           (groupIds.length > 0 && (freeze.isWhole || startedMs <= freeze.changedMs)),
       );
+
+/** True while retention, compaction and DeleteRecords must leave the records of a topic alone. */
+export const isHeld = (image: MetadataImage, topicId: string): boolean =>
+  image.rules.holdsRecords(image, topicId) || isFrozen(image, topicId);

@@ -4,7 +4,8 @@
  * `protocol/` and `platform/`.
  *
  * An image is immutable. Applying a log entry returns a new image that shares all unchanged parts. It
- * consists of sections such as brokers, topics and groups, each defined by one file in `sections/`.
+ * consists of sections such as brokers, topics and groups, each defined by one file in `sections/`. Features add
+ * sections of their own (`format.ts`), and rules that the core applies (`rules.ts`).
  *
  * The image's maps are hash maps, so sort their keys wherever order matters.
  *
@@ -12,11 +13,15 @@
  */
 
 import { assert } from '../../platform/assert.ts';
+import type { AddedSections } from './format.ts';
+import { MetadataFormat } from './format.ts';
 import { inOrder } from './in-order.ts';
 import type { MetadataRecord } from './records.ts';
+import type { Rules } from './rules.ts';
+import { combinedRules } from './rules.ts';
 import { Entry } from './section.ts';
 import { type BrokerImage, namesOf } from './sections/brokers.ts';
-import { type MetadataState, SECTIONS } from './sections/index.ts';
+import type { MetadataState } from './sections/index.ts';
 import { byName, type PartitionImage, type TopicImage } from './sections/topics.ts';
 
 export { type BrokerImage, namesOf } from './sections/brokers.ts';
@@ -32,6 +37,12 @@ export {
   type TopicImage,
   targetReplicasOf,
 } from './sections/topics.ts';
+
+/** What a feature adds to the cluster metadata. */
+export interface MetadataFeature {
+  readonly added: readonly AddedSections[];
+  readonly rules: Partial<Rules<MetadataImage>>;
+}
 
 interface ImageFields extends MetadataState {
   /** The index of the last metadata log entry applied to this image, or 0 if none has been applied. */
@@ -52,9 +63,29 @@ const WithFields = class {
  * `index`.
  */
 export class MetadataImage extends WithFields {
-  static readonly EMPTY = new MetadataImage(
-    Object.assign({ index: 0 }, ...SECTIONS.map(({ empty }) => empty)),
-  );
+  readonly #format: MetadataFormat;
+  readonly #rules: Rules<MetadataImage>;
+
+  /** Returns the metadata of an empty cluster whose nodes have these features. */
+  static empty(features: readonly MetadataFeature[]): MetadataImage {
+    const format = new MetadataFormat(features.flatMap(({ added }) => added));
+    const fields = Object.assign({ index: 0 }, ...format.sections.map(({ empty }) => empty));
+    return new MetadataImage(fields, format, combinedRules(features.map(({ rules }) => rules)));
+  }
+
+  private constructor(fields: ImageFields, format: MetadataFormat, rules: Rules<MetadataImage>) {
+    super(fields);
+    this.#format = format;
+    this.#rules = rules;
+  }
+
+  get format(): MetadataFormat {
+    return this.#format;
+  }
+
+  get rules(): Rules<MetadataImage> {
+    return this.#rules;
+  }
 
   /**
    * A copy of `brokers` in a native Map, which is faster to read than the immutable map. This matters when a
@@ -103,7 +134,12 @@ export class MetadataImage extends WithFields {
 
   /** Returns an image with the same state and a different index. */
   at(index: number): MetadataImage {
-    return index === this.index ? this : new MetadataImage({ ...this, index });
+    return index === this.index ? this : this.with({ index });
+  }
+
+  /** Returns an image in which these fields are replaced. */
+  with(fields: Partial<ImageFields>): MetadataImage {
+    return Object.assign(new MetadataImage(this, this.#format, this.#rules), fields);
   }
 
   /** Returns the registered brokers, sorted by id. */
@@ -129,22 +165,10 @@ export class MetadataImage extends WithFields {
   applyPart(records: readonly MetadataRecord[], index: number): MetadataImage {
     const entry = new Entry(index);
     // A copy costs kilobytes, and a request can apply 100,000 records one by one, so this is the only copy.
-    const next = Object.assign(new MetadataImage(this), { index });
+    const next = this.with({ index });
     for (const record of records)
-      for (const apply of APPLY.get(record.type) ?? []) Object.assign(next, apply(next, record, entry));
+      for (const apply of this.#format.appliersOf(record.type))
+        Object.assign(next, apply(next, record, entry));
     return next;
   }
-}
-
-type Apply = (state: MetadataState, record: MetadataRecord, entry: Entry) => Partial<MetadataState>;
-
-/** The functions that apply a metadata record to the image, keyed by record type. */
-const APPLY = applyByType();
-
-function applyByType(): ReadonlyMap<string, readonly Apply[]> {
-  const byType = new Map<string, Apply[]>();
-  for (const section of SECTIONS)
-    for (const [type, apply] of Object.entries(section.apply) as [string, Apply][])
-      byType.set(type, [...(byType.get(type) ?? []), apply]);
-  return byType;
 }

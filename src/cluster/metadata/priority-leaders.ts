@@ -3,8 +3,8 @@
  * keys, one node must count them all, so the partitions of the other priorities follow those of the main topic.
  */
 
-import { shareConfigOf } from './group-settings.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
+import { shareConfigOf } from './share-config.ts';
 
 /** True if a share group has a concurrency or rate limit per key. */
 export function limitsKeys(image: MetadataImage, groupId: string): boolean {

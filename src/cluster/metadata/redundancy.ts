@@ -3,7 +3,6 @@
 import type { Redundancy } from '../../protocol/recovery/failure-impact.ts';
 import { isCordoned } from './broker-configs.ts';
 import { type MetadataImage, minIsrOf, NO_LEADER } from './image.ts';
-import { queueOf } from './queue-topics.ts';
 
 /** @param mayDescribe Returns false for a topic whose name the result of the computation must not contain. */
 export function redundancyOf(
@@ -28,7 +27,7 @@ export function redundancyOf(
       .filter((topic) => image.topicIds.get(topic.name) === topic.id)
       .map((topic) => ({
         name: topic.name,
-        queue: queueOf(image, topic),
+        queue: image.rules.ownerOf(image, topic),
         isHidden: !mayDescribe(topic.name),
         partitions: topic.partitions.map((partition) => ({
           replicas: partition.reassignment?.original ?? partition.replicas,

@@ -60,7 +60,7 @@ export interface Section<
   readonly otherRecords?: Others;
   /**
    * The empty state of the other sections that `apply` uses, which only provides its type. The sections apply a record
-   * in the order of `SECTIONS`.
+   * in the order of the format's `sections`.
    */
   readonly otherState?: OtherState;
   readonly apply: {

@@ -5,24 +5,19 @@
 
 import { ProtocolError } from '../../protocol/errors/protocol-error.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
-import { MetadataImage } from './image.ts';
-import { decodeRecords, encodeRecords, featureLevelIn, type MetadataRecord } from './records.ts';
-import { SECTIONS } from './sections/index.ts';
+import type { MetadataFormat } from './format.ts';
+import type { MetadataImage } from './image.ts';
+import { featureLevelIn, type MetadataRecord } from './records.ts';
+import { featureLevel } from './sections/feature-level.ts';
 
 const SNAPSHOT_VERSION = 1;
 /**
  * The number of records at which a snapshot chunk is full. A record that holds many committed offsets or
- * share ranges is counted once for each, so that chunks stay similar in size.
+ * ranges of offsets is counted once for each, so that chunks stay similar in size.
  */
 const CHUNK_RECORDS_MAX = 512;
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
-
-/**
- * Separates the feature level from the rest of the metadata. It is written in the snapshot's first chunk, so
- * that a node can read it even if it cannot decode the later records.
- */
-const [LEVEL, ...OTHER_SECTIONS] = SECTIONS;
 
 /**
  * Encodes a snapshot as a sequence of buffers. Encoding a million committed offsets at once would block for
@@ -30,17 +25,18 @@ const [LEVEL, ...OTHER_SECTIONS] = SECTIONS;
  * work. The actual bytes follow at the end.
  */
 export function* encodeSnapshot(image: MetadataImage): Generator<Uint8Array> {
-  const level = [...LEVEL.recordsOf(image)];
+  // The level is in the first chunk, so that a node can read it even if it cannot decode the later records.
+  const level = [...featureLevel.recordsOf(image)];
   let recordCount = level.length;
   // The header contains the record count, so the body is buffered until all records are encoded.
   const body: Uint8Array[] = [];
   for (const chunk of chunksFor(image)) {
     recordCount += chunk.length;
-    body.push(...framed(chunk, image.featureLevel));
+    body.push(...framed(chunk, image));
     yield NOTHING;
   }
   const header: MetadataRecord = { type: 'SnapshotHeader', version: SNAPSHOT_VERSION, recordCount };
-  yield* framed([header, ...level], image.featureLevel);
+  yield* framed([header, ...level], image);
   yield* body;
 }
 
@@ -60,15 +56,15 @@ function* chunksFor(image: MetadataImage): Generator<MetadataRecord[]> {
 
 function sizeOf(record: MetadataRecord): number {
   if ('commits' in record) return record.commits.length;
-  return record.type === 'SharePartition' ? 1 + record.ranges.length : 1;
+  return 'ranges' in record && Array.isArray(record.ranges) ? 1 + record.ranges.length : 1;
 }
 
 function* recordsOf(image: MetadataImage): Generator<MetadataRecord> {
-  for (const section of OTHER_SECTIONS) yield* section.recordsOf(image);
+  for (const section of image.format.sections) if (section !== featureLevel) yield* section.recordsOf(image);
 }
 
-function framed(records: readonly MetadataRecord[], level: number): Uint8Array[] {
-  const chunk = encodeRecords(records, level);
+function framed(records: readonly MetadataRecord[], image: MetadataImage): Uint8Array[] {
+  const chunk = image.format.encode(records, image.featureLevel);
   const length = new Uint8Array(LENGTH_BYTES);
   new DataView(length.buffer).setUint32(0, chunk.length);
   return [length, chunk];
@@ -79,30 +75,30 @@ function framed(records: readonly MetadataRecord[], level: number): Uint8Array[]
  * chunk at a time, because holding them all would need more memory than the image itself. Throws
  * `ProtocolError`.
  */
-export function decodeSnapshot(bytes: Uint8Array, index: number): MetadataImage {
+export function decodeSnapshot(bytes: Uint8Array, index: number, empty: MetadataImage): MetadataImage {
   const [head = NOTHING, ...chunks] = chunksOf(bytes);
-  const [header, ...first] = decodeRecords(head);
+  const [header, ...first] = empty.format.decode(head);
   if (header?.type !== 'SnapshotHeader') throw new ProtocolError('the snapshot has no header');
   if (header.version !== SNAPSHOT_VERSION)
     throw new ProtocolError(`the snapshot has version ${header.version}, not ${SNAPSHOT_VERSION}`);
-  let image = MetadataImage.EMPTY;
+  let image = empty;
   let recordCount = 0;
   const add = (records: readonly MetadataRecord[]) => {
     recordCount += records.length;
     if (index > 0) image = image.at(0).apply(records, index);
   };
   add(first);
-  for (const chunk of chunks) add(decodeRecords(chunk));
+  for (const chunk of chunks) add(empty.format.decode(chunk));
   if (header.recordCount !== recordCount)
     throw new ProtocolError(`the snapshot has ${recordCount} records, not ${header.recordCount}`);
   return image;
 }
 
 /** Decodes the records of a snapshot, its header first. Throws `ProtocolError`. */
-export function decodeSnapshotRecords(bytes: Uint8Array): MetadataRecord[] {
+export function decodeSnapshotRecords(bytes: Uint8Array, format: MetadataFormat): MetadataRecord[] {
   const records: MetadataRecord[] = [];
   // Push the records one at a time, because `push(...records)` could overflow the stack for a large chunk.
-  for (const chunk of chunksOf(bytes)) for (const record of decodeRecords(chunk)) records.push(record);
+  for (const chunk of chunksOf(bytes)) for (const record of format.decode(chunk)) records.push(record);
   return records;
 }
 
@@ -110,9 +106,9 @@ export function decodeSnapshotRecords(bytes: Uint8Array): MetadataRecord[] {
  * Returns the feature level of a snapshot, even if its body has record types that this release does not know.
  * @throws ProtocolError
  */
-export function snapshotLevel(bytes: Uint8Array): number {
+export function snapshotLevel(bytes: Uint8Array, format: MetadataFormat): number {
   const [head = new Uint8Array(0)] = chunksOf(bytes);
-  return featureLevelIn(decodeRecords(head)) ?? OLDEST_PROTOCOL_VERSION;
+  return featureLevelIn(format.decode(head)) ?? OLDEST_PROTOCOL_VERSION;
 }
 
 function* chunksOf(bytes: Uint8Array): Generator<Uint8Array> {

@@ -600,3 +600,7 @@ function topicCompressionOf(text: (name: TopicConfigName) => string): TopicCompr
       return undefined;
   }
 }
+
+/** These configs describe a cluster's replicas, disks and own checks, so the target of a mirror has its own. */
+export const CLUSTER_SPECIFIC_CONFIGS =
+  /^(min\.insync\.replicas|key\.partitioner|unclean\.leader\..*|flush(\..*)?|remote\..*|local\.retention\..*|.*\.throttled\.replicas)$/;

@@ -2,6 +2,7 @@
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../node/metadata.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
@@ -210,7 +211,7 @@ export async function readImageFrom(
   if (bytes.length !== metadata.sizeBytes || crc32c(bytes) !== metadata.checksum)
     throw corruptObject(name, 'its checksum does not match');
   try {
-    return decodeSnapshot(bytes, metadata.index);
+    return decodeSnapshot(bytes, metadata.index, EMPTY_IMAGE);
   } catch (error) {
     throw corruptObject(name, asError(error).message);
   }

@@ -1,8 +1,8 @@
 /** Selects the topics of the source, creates their copies, and keeps their partition counts and configs equal. */
 
 import { NO_EFFECT_CONFIGS } from '../../cluster/metadata/no-effect-configs.ts';
-import { CLUSTER_SPECIFIC_CONFIGS } from '../../cluster/metadata/sections/mirrors.ts';
 import {
+  CLUSTER_SPECIFIC_CONFIGS,
   CONFIG_SOURCE,
   canonicalTopicConfig,
   TOPIC_CONFIGS,

@@ -9,9 +9,6 @@ import { array, bool, bytes, int8, int16, int32, int64, records, string, struct,
 import { topicOrigins } from './topic-origins.ts';
 import { shareRange } from './write-share-state.ts';
 
-/** The most offsets that one RestoreRecords request may span, because every 2^31 offsets require a segment. */
-export const RESTORE_OFFSETS_MAX = 2 ** 32;
-
 const common = {
   since: FEATURE_LEVEL.backups,
   minVersion: 0,

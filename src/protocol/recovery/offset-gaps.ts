@@ -70,3 +70,6 @@ export function shifted(gaps: OffsetGaps, from: number, by: number): number {
 /** Moves an offset that is inside a gap to the end of that gap. */
 export const pastGaps = (gaps: OffsetGaps, offset: number): number =>
   gaps?.find(({ baseOffset, endOffset }) => baseOffset <= offset && offset < endOffset)?.endOffset ?? offset;
+
+/** The most offsets that one request may restore or skip, because every 2^31 offsets require a segment. */
+export const RESTORE_OFFSETS_MAX = 2 ** 32;

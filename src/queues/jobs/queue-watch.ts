@@ -3,9 +3,9 @@
  * a consumer that knows nothing of tracking, and a deleted topic. Pure: the shell supplies the image and the time.
  */
 
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { GroupImage, MetadataImage } from '../../cluster/metadata/image.ts';
 import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import {
   isFinished,
   overlapping,

@@ -7,9 +7,9 @@
  * never wait, so this order has no cycle.
  */
 
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import { RANGE_STATE } from '../../cluster/metadata/share-ranges.ts';
 
 /** A partition waits at most this long, because the records of other leaders may never stop failing. */

@@ -1,9 +1,9 @@
 /** The share partitions that this node leads. They are opened on first use or by the periodic check. */
 
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { inOrder, inStableOrder } from '../../cluster/metadata/in-order.ts';
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';

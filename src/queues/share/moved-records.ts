@@ -1,7 +1,7 @@
 /** Reads failed records from their log, and builds their copies for the dead-letter topic and the delay topic. */
 
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';
 import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';

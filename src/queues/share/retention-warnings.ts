@@ -1,9 +1,9 @@
 /** Warns, in the log and in a metric, before a topic's retention deletes records that a share group has not finished. */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { gapsIn } from '../../cluster/metadata/lineage.ts';
 import { awaitsAdoption } from '../../cluster/metadata/queue-topics.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { lagOf } from '../../cluster/metadata/share-ranges.ts';
 import type { Logger, Platform } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';

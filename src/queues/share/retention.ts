@@ -3,14 +3,11 @@
  * committed metadata, so it never deletes a job whose acknowledgement a failover could undo.
  */
 
+import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { inStableOrder } from '../../cluster/metadata/in-order.ts';
 import { awaitsAdoption, isQueue } from '../../cluster/metadata/queue-topics.ts';
-import {
-  BACKUP_MARGIN_MS,
-  isHeldForBackup,
-  nextBackupStartMs,
-} from '../../cluster/metadata/sections/backups.ts';
+import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../cluster/metadata/sections/backups.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -128,7 +125,7 @@ export class ShareRetention {
     if (this.#keptSinceMs(image, log) !== undefined) offset = Math.min(offset, keptOffset ?? -1);
     // On a full disk, freeing space matters more than backups and standbys.
     if (log.overridesHolds) return offset;
-    if (isHeldForBackup(image, log.topicId)) return -1;
+    if (isHeld(image, log.topicId)) return -1;
     return Math.min(offset, neededByStandbys(image, log, expiryTimeMs(this.#options.clock)));
   }
 

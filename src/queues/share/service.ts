@@ -11,9 +11,9 @@
 
 import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
 import { deltaOf } from '../../cluster/metadata/delta.ts';
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import { isIsolated, isolate, isolateQuietly } from '../../platform/isolation.ts';

@@ -3,10 +3,10 @@
  * and drives them from the metadata and a timer. An instance lasts for one leader epoch and one state epoch.
  */
 
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { type SharePartitionImage, truncated } from '../../cluster/metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
 import { discardAfter, type Isolation, isolateQuietly } from '../../platform/isolation.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { jobTimeMs } from '../../platform/time/job-time.ts';

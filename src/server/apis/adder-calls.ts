@@ -3,7 +3,6 @@
  * queues themselves. That reveals and can forge the messages of every flow, so for an adder the node does it.
  */
 
-import { jobCallActionOf } from '../../protocol/access/actions.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
@@ -13,6 +12,7 @@ import {
   FAILURE_MARK,
   RunJobCalls,
 } from '../../protocol/messages/job-calls.ts';
+import { jobCallActionOf } from '../../protocol/queues/job-actions.ts';
 import {
   type AddResult,
   type ChangeArgs,

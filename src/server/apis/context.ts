@@ -1,6 +1,6 @@
 /**
  * The broker layer. `apis/` has one file per API, which validates the request, calls the layer below and
- * builds the response. Start with `apis/index.ts`, which lists them, and `routes.ts`, which adds the checks
+ * builds the response. Start with `handlers/index.ts`, which lists them, and `routes.ts`, which adds the checks
  * common to all requests. The layer has no access to sockets. test/tidy/layers.test.ts lists the
  * layers that it may import.
  */
@@ -8,7 +8,6 @@
 import type { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../../cluster/coordinator/transactions/coordinator.ts';
 import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
-import type { SendToNode } from '../../cluster/metadata/leader-client.ts';
 import type { Erasure } from '../../platform/erasure.ts';
 import type { LogLevels } from '../../platform/logging/log-levels.ts';
 import type { Clock, Disk, Logger, Meter, Timers } from '../../platform/ports.ts';
@@ -16,30 +15,27 @@ import type { Slabs } from '../../platform/slabs.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
 import type { ShownDifference } from '../../protocol/messages/node-settings.ts';
-import type { JobTracker } from '../../queues/jobs/tracker.ts';
-import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
-import type { DeadLetterIndexes } from '../../queues/share/dead-letter-index.ts';
-import type { ShareService } from '../../queues/share/service.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { BatchCompressor } from './compression/batch-compressor.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
-import type { KeyLookups } from './key-lookups.ts';
 import type { KeyedWrites } from './keyed-writes.ts';
 import type { Audit } from './logging/audit.ts';
 import type { Rejections } from './logging/rejections.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { RequestContext } from './request-context.ts';
-import type { Subscribers } from './subscribers.ts';
 import type { SwitchArrivals } from './switch-arrivals.ts';
 import type { DecompressionLimiter } from './validation/decompression-limiter.ts';
-import type { SchemaValidator } from './validation/schema-validator.ts';
 import type { VirtualTopic } from './virtual-topics.ts';
 
+/** A feature merges the services that its handlers use into this interface. */
+// biome-ignore lint/suspicious/noEmptyInterface: only an interface can be extended from another file.
+export interface FeatureContext {}
+
 /** The dependencies of the API handlers. The server assembles them, and tests use fakes. */
-export interface BrokerContext {
+export interface BrokerContext extends FeatureContext {
   readonly nodeId: number;
   readonly config: BrokerConfig;
   readonly clock: Clock;
@@ -65,24 +61,7 @@ export interface BrokerContext {
   };
   readonly keyedWrites: KeyedWrites;
   readonly decompression: DecompressionLimiter;
-  readonly schemaValidator: SchemaValidator;
   readonly compressor: BatchCompressor;
-  readonly shares: ShareService;
-  readonly deadLetters: DeadLetterIndexes;
-  readonly jobs: Pick<
-    JobTracker,
-    'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'untilWritesSettled' | 'isolated'
-  >;
-  readonly flows: {
-    /** Whether a job for a queue that its caller may not write is rejected, or only reported to the bounded `logger`. */
-    readonly isStrict: boolean;
-    readonly logger: Logger;
-    /** Carries the jobs of an adder to the owners of their queues. */
-    readonly send: SendToNode;
-  };
-  readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
-  readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
-  readonly keyLookups: Pick<KeyLookups, 'serve'>;
   /** Records another node's probe, and returns true if this node cannot reach that node. */
   readonly prober: { onProbe(nodeId: number): boolean };
   /** Returns the time on this machine's own clock and the agreed time, for another node. */
@@ -98,6 +77,8 @@ export interface BrokerContext {
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly controller: ControllerAccess;
+  /** Called when a connection has completed a step of SASL authentication. */
+  onAuthenticated(from: RequestContext): void;
   /** The committed metadata that this node has applied. */
   image(): MetadataImage;
   /** Returns the cluster id, or undefined until this node has bootstrapped or joined a cluster. */

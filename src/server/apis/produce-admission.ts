@@ -4,12 +4,10 @@ import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
 import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
-import { andThen } from '../../platform/maybe-promise.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes/bytes.ts';
 import { COMPRESSION } from '../../protocol/codecs/compression.ts';
 import { type Decompressor, decompress } from '../../protocol/codecs/decompression.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
 import {
   ATTRIBUTE,
@@ -23,11 +21,9 @@ import type { ProducedPartition } from '../../storage/replication/partition-lead
 import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { Verification } from '../../storage/replication/types.ts';
 import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
-import { JobAccess } from './auth/job-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
 import { plainRecordsOf, withRecords } from './compression/batch-rewrite.ts';
 import type { BrokerContext } from './context.ts';
-import { changesInBatch, takesInstructions } from './logging/job-changes.ts';
 import { hasPartition } from './metadata-catch-up.ts';
 import { isApplication, isAtLeast, isPeer, type RequestContext } from './request-context.ts';
 import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
@@ -59,17 +55,24 @@ export interface TopicWrite {
   found: TopicImage | undefined;
 }
 
+/** Checks the records of a writer whose permission depends on them. */
+interface ContentAccess {
+  /** True if the role `adder` has admitted the request. */
+  readonly onlyAdds: boolean;
+  ofBatch(topic: TopicImage, batch: Uint8Array, decompressor: Decompressor): KafkaError | undefined;
+}
+
 /** One partition's batch on its way through the steps. */
-class PartitionWrite {
+export class PartitionWrite {
   readonly shared: TopicWrite;
   data: PartitionData;
   /** The batch as the producer sent it. */
   readonly sent: Uint8Array | undefined;
   /** Set if the caller may write only some keys of the topic. */
   scoped: ScopedCopy | KafkaError | undefined = undefined;
-  /** Set if the caller may only add jobs, or writes to a status topic. */
-  jobs: JobAccess | undefined = undefined;
-  /** Set if the caller may not write these records to a topic of a queue. */
+  /** Set if the caller's permission depends on the records. */
+  access: ContentAccess | undefined = undefined;
+  /** Set if the caller may not write these records. */
   denial: KafkaError | undefined = undefined;
   /** The topic for which `scoped` was determined. */
   checkedTopicId: string | undefined = undefined;
@@ -110,27 +113,39 @@ class PartitionWrite {
   }
 }
 
-type Outcome = ProducedPartition | Promise<ProducedPartition>;
-type Next = (write: PartitionWrite) => Outcome;
+export type Outcome = ProducedPartition | Promise<ProducedPartition>;
+export type Next = (write: PartitionWrite) => Outcome;
 
 /**
  * A step rejects the batch or calls `next` once. It calls `next` synchronously unless it has to wait, because
  * batches must reach the log in the order of their requests.
  */
-type Step = (write: PartitionWrite, next: Next) => Outcome;
+export type Step = (write: PartitionWrite, next: Next) => Outcome;
 
-const STEPS: readonly Step[] = [
+/** The steps of a feature, by their place among those of the core. */
+export interface FeatureSteps {
+  /** Sets the `access` of a write. */
+  readonly identify?: Step;
+  /** Sets the `rejection` of a write. It may wait, and must resume its batches in order. */
+  readonly validate?: Step;
+  /** Sees each authorized write and its result. */
+  readonly audit?: Step;
+  /** May append the batch itself instead of calling `next`. */
+  readonly append?: Step;
+}
+
+const stepsWith = (at: (place: keyof FeatureSteps) => Step[]): Step[] => [
   // It may wait, and resumes its batches in order.
   awaitMetadata,
   // It precedes every step that reads a batch's header.
   narrowTimestamps,
+  ...at('identify'),
   // It precedes every step that decompresses the batch of a key-scoped writer.
   copyScoped,
-  checkJobs,
+  checkContent,
   checkPlacement,
-  // It too may wait, and resumes its batches in order.
-  validateSchemas,
-  // So may this one. It follows the steps that replace the batch.
+  ...at('validate'),
+  // It too may wait, and resumes its batches in order. It follows the steps that replace the batch.
   applyCompression,
   // It must see every rejection, in the order in which the batches resumed.
   trackFirstSequence,
@@ -138,20 +153,21 @@ const STEPS: readonly Step[] = [
   checkTopic,
   checkBatch,
   authorizeWriter,
-  auditInstructions,
-  // It comes last, because it may ask the coordinator and add the partition to the transaction.
+  ...at('audit'),
+  // It is the last check, because it may ask the coordinator and add the partition to the transaction.
   checkTransaction,
+  ...at('append'),
 ];
 
-/** The steps are linked once instead of for each batch. Closures that only a wait needs are in separate functions. */
-const runSteps = STEPS.reduceRight<Next>((next, step) => (write) => step(write, next), append);
-
 /** Runs one partition's data through the steps, and appends it. */
-export const admitAndAppend = (
-  shared: TopicWrite,
-  data: PartitionData,
-  decompressor: Decompressor,
-): Outcome => runSteps(new PartitionWrite(shared, data, decompressor));
+export type Admit = (shared: TopicWrite, data: PartitionData, decompressor: Decompressor) => Outcome;
+
+/** The steps are linked once instead of for each batch. Closures that only a wait needs are in separate functions. */
+export function admissionWith(features: readonly FeatureSteps[]): Admit {
+  const steps = stepsWith((place) => features.flatMap((each) => each[place] ?? []));
+  const runSteps = steps.reduceRight<Next>((next, step) => (write) => step(write, next), append);
+  return (shared, data, decompressor) => runSteps(new PartitionWrite(shared, data, decompressor));
+}
 
 /**
  * A partition that is not yet in this broker's metadata waits for it, while the others are appended at once. If
@@ -192,11 +208,10 @@ function narrowTimestamps(write: PartitionWrite, next: Next): Outcome {
  * `authorizeWriter` returns a rejection, because `trackFirstSequence` must see it.
  */
 function copyScoped(write: PartitionWrite, next: Next): Outcome {
-  const { context, from, scopedWrites, found } = write.shared;
+  const { scopedWrites, found } = write.shared;
   const { data } = write;
   write.checkedTopicId = found?.id;
-  write.jobs = found && JobAccess.forRecords(context, from, Produce.name, found);
-  if (write.jobs?.onlyAdds) return next(write);
+  if (write.access?.onlyAdds) return next(write);
   write.scoped = found && scopedWrites.copy(found, data.index, data.records);
   if (write.scoped && !(write.scoped instanceof KafkaError)) {
     write.data = { ...data, records: [write.scoped.bytes] };
@@ -205,13 +220,13 @@ function copyScoped(write: PartitionWrite, next: Next): Outcome {
   return next(write);
 }
 
-/** Finds what an adder may not write, and the commands for other queues. `authorizeWriter` returns the rejection. */
-function checkJobs(write: PartitionWrite, next: Next): Outcome {
+/** Finds the records that the caller may not write. `authorizeWriter` returns the rejection. */
+function checkContent(write: PartitionWrite, next: Next): Outcome {
   const { found } = write.shared;
   const batch = write.data.records[0];
-  if (!write.jobs || !found || !batch || write.scoped) return next(write);
+  if (!write.access || !found || !batch || write.scoped) return next(write);
   write.decompressor = sharedOnce(write.decompressor);
-  write.denial = write.jobs.ofBatch(found, batch, write.decompressor);
+  write.denial = write.access.ofBatch(found, batch, write.decompressor);
   return next(write);
 }
 
@@ -223,29 +238,6 @@ function checkPlacement(write: PartitionWrite, next: Next): Outcome {
   write.decompressor = sharedOnce(write.decompressor);
   write.rejection = placementError(batch, write.data.index, found.partitions.length, write.decompressor);
   return next(write);
-}
-
-function validateSchemas(write: PartitionWrite, next: Next): Outcome {
-  const { context, from, found } = write.shared;
-  return found && context.schemaValidator.concerns(found, from.caller)
-    ? validated(write, found, next)
-    : next(write);
-}
-
-function validated(write: PartitionWrite, topic: TopicImage, next: Next): Outcome {
-  const { shared, data, decompressor } = write;
-  const batch = {
-    topic,
-    partition: data.index,
-    bytes: write.scoped instanceof KafkaError ? undefined : data.records[0],
-    caller: shared.from.caller,
-    decompressor,
-  };
-  return shared.context.schemaValidator.admit(batch, (validation) => {
-    write.decompressor = validation.decompressor;
-    write.rejection ??= validation.rejection;
-    return next(write);
-  });
 }
 
 function applyCompression(write: PartitionWrite, next: Next): Outcome {
@@ -369,25 +361,6 @@ function withTimestamp(produced: Outcome, timestamp: number): Outcome {
   return produced instanceof Promise ? produced.then(stamped) : stamped(produced);
 }
 
-/** Clients cancel delayed jobs, remove dead letters and run the job commands of a transaction by producing records. */
-function auditInstructions(write: PartitionWrite, next: Next): Outcome {
-  return takesInstructions(write.topic) ? withAudit(write, next) : next(write);
-}
-
-function withAudit(write: PartitionWrite, next: Next): Outcome {
-  const { context, from, request } = write.shared;
-  if (context.audit.isExempt(from)) return next(write);
-  write.decompressor = sharedOnce(write.decompressor);
-  const batch = write.topic.config.delay ? write.batch : (write.converted ?? write.batch);
-  const changes = changesInBatch(write.topic, batch, write.decompressor);
-  if (changes.isEmpty) return next(write);
-  return andThen(next(write), (result) => {
-    for (const change of changes.after(result.errorCode, request.transactionalId ?? undefined))
-      context.audit.changedData(Produce.name, from, change);
-    return result;
-  });
-}
-
 function checkTransaction(write: PartitionWrite, next: Next): Outcome {
   const { transactionalId } = write.shared.request;
   return transactionalId !== null && isTransactionalBatch(write.batch)
@@ -422,7 +395,6 @@ function verified(write: PartitionWrite, transactionalId: string, next: Next): O
 
 function append(write: PartitionWrite): Outcome {
   const { shared, topic, data } = write;
-  if (topic.config.delay) return appendDelayed(write);
   const { acks, timeoutMs } = shared.request;
   const records = write.converted ? [write.converted] : data.records;
   const options = optionsOf(write);
@@ -432,24 +404,8 @@ function append(write: PartitionWrite): Outcome {
   return shared.context.replicas.produce(topic.id, data.index, records, acks, timeoutMs, options);
 }
 
-/** The scheduler checks the records of a delay topic against its index, and may replace the batch. */
-function appendDelayed(write: PartitionWrite): Outcome {
-  const { shared, topic, data } = write;
-  const { replicas, scheduler } = shared.context;
-  const { acks, timeoutMs } = shared.request;
-  const { encoding, catalogueVersion = 0 } = shared.from.caller;
-  return scheduler.produce(topic.id, {
-    bytes: write.batch,
-    decompressor: write.decompressor,
-    onlyAdds: write.jobs?.onlyAdds === true,
-    readsSkipped: acks !== 0 && encoding === 'websocket' && catalogueVersion >= FEATURE_LEVEL.shareGroups,
-    append: (bytes, decided) =>
-      replicas.produce(topic.id, data.index, [bytes], acks, timeoutMs, { ...optionsOf(write), ...decided }),
-  });
-}
-
 /** Call it immediately before the append, because a rejection of an earlier batch changes `allowAnySequence`. */
-const optionsOf = ({
+export const optionsOf = ({
   shared: { context, from },
   data,
   firstSequence,

@@ -5,14 +5,11 @@
  */
 
 import { type FreezeImage, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
-import type { AnyApi } from '../../protocol/api.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
-import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
 import { ApiVersions } from '../../protocol/messages/api-versions.ts';
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
-import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { Fetch, type FetchRequest } from '../../protocol/messages/fetch.ts';
 import { FindCoordinator, type FindCoordinatorResponse } from '../../protocol/messages/find-coordinator.ts';
@@ -35,14 +32,7 @@ const HANDSHAKES: ReadonlySet<number> = new Set(
 
 /** These would succeed without effect on the other cluster, or be retried in vain. The controller rejects the rest. */
 const PROGRESS_CHANGES: ReadonlySet<number> = new Set(
-  [
-    OffsetCommit,
-    OffsetDelete,
-    DeleteGroups,
-    AlterShareGroupOffsets,
-    DeleteShareGroupOffsets,
-    DeleteRecords,
-  ].map(({ key }) => key),
+  [OffsetCommit, OffsetDelete, DeleteGroups, DeleteRecords].map(({ key }) => key),
 );
 
 const LEADER_READS: ReadonlySet<number> = new Set(
@@ -55,7 +45,8 @@ const CLOSE_DELAY_MS = 300;
 const KAFKA_CLOSE_DELAY_MS = 2_000;
 
 /** Wraps the handler of an API, including its authorization. */
-export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+export function redirected(served: ServedApi, handler: ServedApi['handler']): ServedApi['handler'] {
+  const { api, changesProgress = PROGRESS_CHANGES.has(api.key) } = served;
   if (HANDSHAKES.has(api.key)) return handler;
   const redirect = async (freeze: FreezeImage, ...[context, request, from]: Parameters<typeof handler>) => {
     const close = () => from.caller.close(movedReason(freeze));
@@ -100,7 +91,7 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
     const freeze = redirectOf(context.image());
     if (freeze && isApplication(from)) return redirect(freeze, context, request, from);
     // A reversal takes the topics out of the freeze, and the groups are then those of a standby.
-    if (freeze && freeze.topics.size > 0 && PROGRESS_CHANGES.has(api.key) && !isPeer(from))
+    if (freeze && freeze.topics.size > 0 && changesProgress && !isPeer(from))
       throw new KafkaError('POLICY_VIOLATION', `${movedReason(freeze)}; make the change there`);
     const isKafkaLookup = api.key === FindCoordinator.key && from.caller.encoding === 'kafka';
     return (isKafkaLookup ? lookUp : handler)(context, request, from);

@@ -67,9 +67,22 @@ export interface RequestContext {
   };
 }
 
+/** How client quotas apply to the API of a feature. */
+export interface QuotaTraits {
+  /** True if the response has records, as that of Fetch does. */
+  readonly isFetch?: boolean;
+  /** True if such a request of a throttled WebSocket client is delayed. */
+  readonly isPausable?: boolean;
+  /** Returns the part of a request that is served during a pause, or undefined. */
+  urgentPartOf?(request: never): unknown;
+  /** Returns the bytes that a request counts towards `producer_byte_rate`. */
+  writtenBytesOf?(request: never): number;
+}
+
 /** An API and its handler, in the form that the transport layer expects of a route. */
 export interface BrokerRoute {
   readonly api: AnyApi;
+  readonly quota?: QuotaTraits | undefined;
   readonly handler: (request: unknown, from: RequestContext) => unknown;
 }
 

@@ -11,7 +11,6 @@ import { CLUSTER_SECRET } from '../../security/principal.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
 import { destructiveRequestsOf } from './auth/destructive-requests.ts';
 import type { BrokerContext } from './context.ts';
-import * as apis from './handlers/index.ts';
 import { audited } from './logging/audited.ts';
 import { errorDetector } from './logging/rejections.ts';
 import { MisroutedConnections } from './misrouted-connections.ts';
@@ -23,17 +22,17 @@ import type { ServedApi } from './serves.ts';
 const SASL_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
 const DIAGNOSTIC_APIS = ['Metadata', 'DescribeCluster', 'DescribeQuorum'];
 
-export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
+export function brokerRoutes(context: BrokerContext, apis: readonly ServedApi[]): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const misrouted = new MisroutedConnections(context);
   const strictest: BrokerContext = Object.create(context, {
     access: { get: () => context.access.strictest },
   });
-  const served: readonly ServedApi[] = Object.values(apis);
-  return served.map(({ api, handler, isForwarded, authorizesItself }) => {
+  return apis.map((served) => {
+    const { api, handler, isForwarded, authorizesItself, quota } = served;
     const checked = authorizesItself ? handler : guarded(api, handler);
-    const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
-    const isDestructive = destructiveRequestsOf(api);
+    const permitted = authenticated(api, redirected(served, deduplicated(api, audited(served, checked))));
+    const isDestructive = destructiveRequestsOf(served);
     const isDiagnostic = DIAGNOSTIC_APIS.includes(api.name);
     const isSasl = SASL_APIS.has(api.key);
     const reachesController = (isForwarded && !isDiagnostic) || api.key === InitProducerId.key;
@@ -59,6 +58,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
     };
     return {
       api,
+      quota,
       handler: (request, from) => {
         if ((from.caller.encoding === 'kafka' || isUserHandshake(api, request)) && !isUpToDate()) {
           from.caller.close('the node is starting');
@@ -69,7 +69,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
         try {
           // The controller trusts this node's authorization, and a starting node may not know that others have ACLs.
           if (reachesController && !isUpToDate() && !isPeer(from)) throw starting();
-          const isStrict = context.access.strictest !== context.access && isDestructive(request as never);
+          const isStrict =
+            context.access.strictest !== context.access && isDestructive(request as never, context.image());
           result = permitted(isStrict ? strictest : context, request, from);
         } catch (thrown) {
           return failed(request, thrown, from);

@@ -1,7 +1,9 @@
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Complete } from '../../protocol/schema.ts';
+import type { Fields } from '../../security/admission.ts';
 import type { BrokerContext } from './context.ts';
+import type { QuotaTraits, RequestContext } from './request-context.ts';
 import { type Handler, isPeer } from './request-context.ts';
 
 interface ServesOptions {
@@ -14,13 +16,33 @@ interface ServesOptions {
   readonly authorizesItself?: boolean;
 }
 
+export interface Auditor {
+  readonly event: 'changed' | 'accessed';
+  /** True if each change gets a line, so that a caller with too many has to wait. */
+  readonly logsEach?: boolean;
+  /** Selects the requests that are audited. It runs on hot paths. */
+  readonly concerns?: ((request: never) => boolean) | undefined;
+  /** If the handler has thrown, `response` has only an `errorCode`. */
+  report(context: BrokerContext, request: Fields, response: Fields, from: RequestContext): void;
+}
+
+/** What the checks common to all requests cannot derive from the action of a feature's API. */
+export interface ApiTraits {
+  /** Selects the requests that can destroy data. */
+  isDestructive?(request: never): boolean;
+  readonly auditor?: Auditor;
+  readonly quota?: QuotaTraits;
+  /** True if the request changes the progress of a group, which a cluster that has moved must reject. */
+  readonly changesProgress?: boolean;
+}
+
 /** An API together with its handler. */
-export interface ServedApi extends Required<ServesOptions> {
+export interface ServedApi extends Required<ServesOptions>, ApiTraits {
   readonly api: AnyApi;
   readonly handler: Handler<BrokerContext, unknown, unknown>;
 }
 
-/** Binds a handler to its API. The result must be exported by `apis/index.ts`. */
+/** Binds a handler to its API. The result belongs in `handlers/index.ts`, or in the `apis` of a feature. */
 export function serves<Request, Response>(
   api: Api<Request, Response>,
   handler: Handler<BrokerContext, Complete<Request>, NoInfer<Response>>,

@@ -5,7 +5,6 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { persistentMap } from '../../cluster/metadata/persistent-map.ts';
-import { queueOf } from '../../cluster/metadata/queue-topics.ts';
 import {
   canonicalTopicConfig,
   topicConfigOf,
@@ -29,7 +28,7 @@ export function withAdoptedId(
   const configs = persistentMap<string, string>(
     wanted.configs.map(({ name, value }) => [name, canonicalTopicConfig(name, value ?? '')]),
   );
-  const queue = queueOf(image, { ...existing, configs, config: topicConfigOf(configs) });
+  const queue = image.rules.ownerOf(image, { ...existing, configs, config: topicConfigOf(configs) });
   return queue === undefined ? wanted : { ...wanted, adoptedId: existing.id };
 }
 

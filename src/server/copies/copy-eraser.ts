@@ -3,9 +3,9 @@
  * It needs no client and stores nothing: every replica derives what to erase from committed state.
  */
 
+import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
-import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
 import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
 import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { type TopicConfig, topicConfigOf } from '../../cluster/metadata/topic-config.ts';
@@ -228,12 +228,7 @@ export class CopyEraser implements NodeService {
   ): Promise<string | undefined> {
     const { replicas, clock } = this.#options;
     const image = this.#options.image();
-    if (
-      isMirrored ||
-      config.isCompacted ||
-      isHeldForBackup(image, id) ||
-      !replicas.partition(id, log.partition)?.led
-    )
+    if (isMirrored || config.isCompacted || isHeld(image, id) || !replicas.partition(id, log.partition)?.led)
       return undefined;
     const declaresIt = (groupId: string) =>
       image.groups

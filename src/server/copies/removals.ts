@@ -2,10 +2,10 @@
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { lineageOf } from '../../cluster/metadata/lineage.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
-import { lineageOf } from '../../cluster/metadata/sections/topic-origins.ts';
 import { isFinished, lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import { readUtf8 } from '../../protocol/bytes/utf8.ts';

@@ -14,6 +14,7 @@ import type { BrokerContext } from '../apis/context.ts';
 import { FEATURES } from '../apis/features.ts';
 import { isApplication, isPeerId } from '../apis/request-context.ts';
 import { brokerRoutes } from '../apis/routes.ts';
+import type { ServedApi } from '../apis/serves.ts';
 import { connectionLimitsIn } from '../config/broker-config.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { issuersOf } from '../config/oauth-config.ts';
@@ -31,12 +32,13 @@ interface Served {
   readonly raft: RaftNode;
   readonly peers: Peers;
   readonly throttle: ClientThrottle;
+  readonly apis: readonly ServedApi[];
 }
 
 /** Creates a node's RPC server, which serves both the broker APIs and the Raft APIs. */
 export function apiServer(
   context: BrokerContext,
-  { config, platform, raft, peers, throttle }: Served,
+  { config, platform, raft, peers, throttle, apis }: Served,
 ): RpcServer {
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
@@ -83,7 +85,7 @@ export function apiServer(
     requiresAuthentication: requiresAuthentication(config),
     proxy: (connection, id, listener) => proxy.connect(connection, id, listener),
     routes: [
-      ...brokerRoutes(context).map((each) => throttle.limited(each)),
+      ...brokerRoutes(context, apis).map((each) => throttle.limited(each)),
       ...RAFT_APIS.map((api) => raftRoute(api as Api<unknown, unknown>)),
     ],
   });

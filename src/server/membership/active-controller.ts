@@ -1,10 +1,7 @@
 import type { ControllerConfig } from '../../cluster/controller/config.ts';
 import { Controller } from '../../cluster/controller/controller.ts';
-import { BackupCoordinator } from '../../cluster/coordinator/backups/coordinator.ts';
-import type { CutSources } from '../../cluster/coordinator/backups/cut.ts';
+import type { ControllerFeature } from '../../cluster/controller/deciders.ts';
 import { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
-import type { ListOffsetsAt } from '../../cluster/coordinator/share/coordinator.ts';
-import { StandbyCoordinator } from '../../cluster/coordinator/standbys/coordinator.ts';
 import {
   TransactionCoordinator,
   type TransactionCoordinatorOptions,
@@ -23,7 +20,6 @@ import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
 import { AlterMissedDeletions } from '../../protocol/messages/missed-deletions.ts';
 import { OffsetFetch } from '../../protocol/messages/offset-fetch.ts';
-import { WriteShareState } from '../../protocol/messages/write-share-state.ts';
 import { isSessionRevoked } from '../../security/credentials.ts';
 import type { AccessControl } from '../apis/auth/access-control.ts';
 import type { NodeConfig } from '../config/config.ts';
@@ -42,8 +38,15 @@ export interface ActiveControllerOptions {
   image(): MetadataImage;
   readonly send: SendToNode;
   readonly writeMarkers: TransactionCoordinatorOptions['writeMarkers'];
-  readonly listOffsets: ListOffsetsAt;
-  readonly listBackupOffsets: CutSources['listBackupOffsets'];
+  readonly features: readonly ControllerFeature[];
+}
+
+/** A coordinator of a feature. Like those of the core, it is active while this node leads the quorum. */
+export interface FeatureCoordinator {
+  /** Returns the handler of an API that brokers send to this coordinator. */
+  handlerOf(api: AnyApi): ((request: never) => Promise<unknown>) | undefined;
+  onLeader?(): void;
+  onNotLeader?(): void;
 }
 
 /**
@@ -105,8 +108,7 @@ export class ActiveController {
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly #options: ActiveControllerOptions;
-  readonly #backups: BackupCoordinator;
-  readonly #standbys: StandbyCoordinator;
+  readonly #others: FeatureCoordinator[] = [];
   readonly #voterChanges: VoterChanges;
   /** The Raft epoch in which this node leads. A reload of the coordinators replaces the object. */
   #term: { readonly epoch: number } | undefined;
@@ -129,6 +131,7 @@ export class ActiveController {
       ...ports,
       logger,
       isSessionRevoked,
+      features: options.features,
       propose: (payload) => raft.propose(payload),
       confirmLeadership: (isUrgent) => raft.confirmLeadership(isUrgent),
       clusterId: () => raft.quorumId ?? '',
@@ -144,7 +147,6 @@ export class ActiveController {
       canDescribeTopic: ({ principal, clientHost }, topic) =>
         typeof principal !== 'string' || access.canDescribeTopic(principal, clientHost, topic),
       log: this.controller,
-      listOffsets: options.listOffsets,
       limits,
     });
     this.transactions = new TransactionCoordinator({
@@ -155,15 +157,10 @@ export class ActiveController {
       writeMarkers,
       limits,
     });
-    const cutSources = {
-      ...ports,
-      log: this.controller,
-      transactions: this.transactions,
-      clusterId: () => raft.clusterId ?? '',
-      listBackupOffsets: options.listBackupOffsets,
-    };
-    this.#backups = new BackupCoordinator(cutSources);
-    this.#standbys = new StandbyCoordinator(cutSources);
+  }
+
+  add(coordinator: FeatureCoordinator): void {
+    this.#others.push(coordinator);
   }
 
   /**
@@ -184,12 +181,10 @@ export class ActiveController {
     if (api === InitProducerId) return (request) => this.transactions.initProducer(request);
     if (api === EndTxn) return (request) => this.transactions.end(request, true);
     if (api === ListTransactions) return list;
-    if (api === WriteShareState) return this.coordinator.shares.write;
     if (api === AlterMissedDeletions) return this.coordinator.alterMissedDeletions;
     if (api === OffsetFetch) return this.coordinator.fetchOffsets;
-    return api === DescribeTransactions
-      ? describe
-      : (this.#backups.handlerOf(api) ?? this.#standbys.handlerOf(api));
+    if (api === DescribeTransactions) return describe;
+    return this.#others.map((other) => other.handlerOf(api)).find(Boolean);
   }
 
   onLeader(epoch: number): void {
@@ -224,13 +219,11 @@ export class ActiveController {
   #startCoordinators(epoch: number, predecessor: 'dead' | 'unknown'): void {
     this.coordinator.onLeader(predecessor);
     this.transactions.onLeader(epoch);
-    this.#backups.onLeader();
-    this.#standbys.onLeader();
+    for (const other of this.#others) other.onLeader?.();
   }
 
   #stopCoordinators(): void {
-    this.#backups.onNotLeader();
-    this.#standbys.onNotLeader();
+    for (const other of this.#others) other.onNotLeader?.();
     this.transactions.onNotLeader();
     this.coordinator.onNotLeader();
   }

@@ -1,5 +1,5 @@
-import { MetadataImage } from '../../cluster/metadata/image.ts';
-import { decodeRecords, featureLevelIn } from '../../cluster/metadata/records.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { featureLevelIn } from '../../cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot, snapshotLevel } from '../../cluster/metadata/snapshot.ts';
 import { tooOld } from '../../cluster/raft/errors.ts';
 
@@ -17,14 +17,18 @@ interface Entry {
  */
 export class MetadataStore {
   readonly #protocolVersion: number;
-  #image = MetadataImage.EMPTY;
+  readonly #empty: MetadataImage;
+  #image: MetadataImage;
   readonly #listeners: ImageListener[] = [];
 
   /**
    * @param catalogueVersion The highest feature level that this node can read. The store throws instead of
    * applying records of a higher level.
+   * @param empty The image before the first entry, whose format decides which records the store can read.
    */
-  constructor(catalogueVersion: number) {
+  constructor(catalogueVersion: number, empty: MetadataImage) {
+    this.#empty = empty;
+    this.#image = empty;
     this.#protocolVersion = catalogueVersion;
   }
 
@@ -43,7 +47,7 @@ export class MetadataStore {
   apply(entries: readonly Entry[]): void {
     let image = this.#image;
     for (const { index, payload } of entries) {
-      image = image.apply(decodeRecords(payload), index);
+      image = image.apply(this.#empty.format.decode(payload), index);
       this.#mustRead(image.featureLevel);
     }
     this.#publish(image);
@@ -58,7 +62,7 @@ export class MetadataStore {
    * @throws RaftError CATALOGUE_TOO_OLD if they hold records that this node cannot read
    */
   check(entries: readonly Entry[]): void {
-    for (const { payload } of entries) this.#mustRead(featureLevelIn(decodeRecords(payload)));
+    for (const { payload } of entries) this.#mustRead(featureLevelIn(this.#empty.format.decode(payload)));
   }
 
   snapshot(): Iterable<Uint8Array> {
@@ -66,8 +70,8 @@ export class MetadataStore {
   }
 
   restore(index: number, bytes: Uint8Array): void {
-    this.#mustRead(bytes.length === 0 ? undefined : snapshotLevel(bytes));
-    this.#publish(bytes.length === 0 ? MetadataImage.EMPTY : decodeSnapshot(bytes, index));
+    this.#mustRead(bytes.length === 0 ? undefined : snapshotLevel(bytes, this.#empty.format));
+    this.#publish(bytes.length === 0 ? this.#empty : decodeSnapshot(bytes, index, this.#empty));
   }
 
   #mustRead(level: number | undefined): void {

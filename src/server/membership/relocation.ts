@@ -5,7 +5,7 @@
  * directory ids and secret. So a relocated node neither dials those addresses nor gives them to clients.
  */
 
-import { type BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
+import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
 import type { Endpoint, Voter } from '../../cluster/raft/types.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { addressText } from '../../platform/text/address.ts';
@@ -129,6 +129,6 @@ export class StoredAddresses {
     let { brokers } = image;
     for (const broker of image.brokers.values())
       if (isOld(broker)) brokers = brokers.set(broker.id, { ...broker, listeners: [] });
-    return brokers === image.brokers ? image : new MetadataImage({ ...image, brokers });
+    return brokers === image.brokers ? image : image.with({ brokers });
   }
 }

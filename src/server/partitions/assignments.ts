@@ -10,7 +10,7 @@ import {
   replicationFactorOf,
   type TopicImage,
 } from '../../cluster/metadata/image.ts';
-import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
+import { gapsIn } from '../../cluster/metadata/lineage.ts';
 import { firstOffsetOf } from '../../cluster/metadata/sections/topics.ts';
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import type { Logger } from '../../platform/ports.ts';

@@ -1,23 +1,18 @@
-/** Keeps a node's logs from deleting records that a running backup, the next one or a standby needs. */
+/** Keeps a node's logs from deleting records that a running backup or the next one needs. */
 
 import { erasingConfigOf } from '../../cluster/metadata/erasing-config.ts';
+import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
-import {
-  BACKUP_MARGIN_MS,
-  isHeldForBackup,
-  nextBackupStartMs,
-} from '../../cluster/metadata/sections/backups.ts';
-import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
-import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
+import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../cluster/metadata/sections/backups.ts';
 import { isStateTopic } from '../../cluster/metadata/state-topics.ts';
 import type { ErasureSchedule } from '../../platform/erasure.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { DescribeBackups } from '../../protocol/messages/backups.ts';
-import type { LogPolicy } from '../../storage/log/log-directory.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
+import type { LogHolds } from './logs.ts';
 
 /** Makes retention and compaction skip the topics that a backup holds. */
 export function backupHolds(
@@ -25,22 +20,15 @@ export function backupHolds(
   controller: () => ControllerLink,
   { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
   erasure: () => ErasureSchedule | undefined,
-): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs' | 'uncompactedFromOffset'> {
+): LogHolds {
   const bounded = boundedLogger(logger, clock);
   return {
-    isHeld: (topicId) => isHeldForBackup(image(), topicId),
     uncompactedSinceMs: (topicId, nowWallMs) => uncompactedSinceMs(image(), topicId, nowWallMs, erasure()),
-    uncompactedFromOffset: (log, nowWallMs) =>
-      Math.min(
-        neededByHeldCut(image(), log.topicId, log.partition),
-        // A full disk would stop the source, whereas a standby only has to wait for a later cut.
-        log.overridesHolds ? Number.POSITIVE_INFINITY : neededByStandbys(image(), log, nowWallMs),
-      ),
     // A backup notices records that retention deleted, but not those that compaction removed, so stale metadata
     // must not decide. If the controller knows of no hold, every later cut lies beyond the range to compact.
     async confirmCompaction(topicId) {
       if (image().featureLevel < FEATURE_LEVEL.backups) return true;
-      if (isHeldForBackup(image(), topicId)) return false;
+      if (isHeld(image(), topicId)) return false;
       const response = await controller()
         .send(DescribeBackups, { topicId })
         .catch(() => undefined);

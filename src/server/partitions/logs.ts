@@ -1,22 +1,19 @@
 import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../../cluster/metadata/broker-configs.ts';
+import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { isStateTopic } from '../../cluster/metadata/state-topics.ts';
 import { boundedDisk } from '../../platform/disk/bounded-disk.ts';
 import type { SyncLatency } from '../../platform/disk/sync-latency.ts';
 import { timedDisk } from '../../platform/disk/timed-disk.ts';
-import type { ErasureSchedule, OverdueErasure } from '../../platform/erasure.ts';
+import type { OverdueErasure } from '../../platform/erasure.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type { JobTracker } from '../../queues/jobs/tracker.ts';
-import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
 import { type CleanerTuning, LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
 import type { Tiering } from '../../storage/tiering/tiering.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { AgreedSettings } from '../membership/agreed-settings.ts';
 import type { ControllerLink } from '../peers/controller-link.ts';
-import { backupHolds } from './backup-holds.ts';
 import { erasureOf } from './erasure.ts';
-import { unfinishedJobsOffset } from './job-holds.ts';
 import { laggingGroups } from './lagging-groups.ts';
 
 /**
@@ -32,24 +29,27 @@ const PARTITION_DISK_CALLS_MAX = 256;
  */
 const LOG_FILES_MAX = 16_384;
 
+/** The reasons for which a feature keeps records from retention and compaction. */
+export type LogHolds = Partial<
+  Pick<LogPolicy, 'confirmCompaction' | 'neededOffset' | 'uncompactedSinceMs' | 'uncompactedFromOffset'>
+>;
+
 /** What the logs ask their node. Recovery calls only `image`, so the others may be created after it. */
 interface LogOwner {
   /** True if the data directory belonged to a cluster before this start, and so had a log directory. */
   readonly wasMember: boolean;
   image(): MetadataImage;
   settings(): AgreedSettings;
-  erasure(): ErasureSchedule | undefined;
   link(): ControllerLink;
   tiering(): Tiering;
-  jobs(): JobTracker;
-  scheduler(): Scheduler;
+  holds(): readonly LogHolds[];
 }
 
-function policyOf(
-  { image, settings, erasure, link, tiering, jobs, scheduler }: LogOwner,
-  platform: Platform,
-): LogPolicy {
-  const holds = backupHolds(image, link, platform, erasure);
+function policyOf({ image, settings, link, tiering, holds }: LogOwner, platform: Platform): LogPolicy {
+  const lowest = (limitOf: (each: LogHolds) => number | undefined): number | undefined => {
+    const limits = holds().flatMap((each) => limitOf(each) ?? []);
+    return limits.length > 0 ? Math.min(...limits) : undefined;
+  };
   return {
     mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction && settings().isKnown,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
@@ -59,16 +59,17 @@ function policyOf(
     maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
     holdsState: (topicId) => isStateTopic(image(), topicId),
-    neededOffset: (log) => unfinishedJobsOffset(image(), settings().config.topicPolicy, log),
-    ...holds,
     ...laggingGroups(image, link, platform),
+    isHeld: (topicId) => isHeld(image(), topicId),
+    neededOffset: (log) => lowest((each) => each.neededOffset?.(log)),
+    uncompactedSinceMs: (topicId, nowWallMs) =>
+      lowest((each) => each.uncompactedSinceMs?.(topicId, nowWallMs)),
     uncompactedFromOffset: (log, nowWallMs) =>
-      Math.min(
-        holds.uncompactedFromOffset?.(log, nowWallMs) ?? Number.POSITIVE_INFINITY,
-        jobs().stores.uncompactedFromOffset(log.topicId),
-        // A short deadline lets tombstones expire sooner than a load ends.
-        erasure() && scheduler().isLoading(log.topicId) ? 0 : Number.POSITIVE_INFINITY,
-      ),
+      lowest((each) => each.uncompactedFromOffset?.(log, nowWallMs)) ?? Number.POSITIVE_INFINITY,
+    async confirmCompaction(topicId) {
+      for (const each of holds()) if ((await each.confirmCompaction?.(topicId)) === false) return false;
+      return true;
+    },
   };
 }
 

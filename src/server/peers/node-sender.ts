@@ -10,6 +10,7 @@ import { RpcError } from '../../transport/rpc/rpc-error.ts';
 import type { BrokerContext } from '../apis/context.ts';
 import type { BrokerRoute, RequestContext } from '../apis/request-context.ts';
 import { brokerRoutes } from '../apis/routes.ts';
+import type { ServedApi } from '../apis/serves.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { Channel, Peers } from './peers.ts';
 
@@ -17,6 +18,7 @@ export interface NodeSenderOptions {
   readonly config: Pick<NodeConfig, 'nodeId' | 'catalogueVersion'>;
   readonly platform: Pick<Platform, 'clock' | 'timers'>;
   readonly peers: Peers;
+  readonly apis: readonly ServedApi[];
   image(): MetadataImage;
   /** It is called at the first local request, because the context contains services that use the sender. */
   context(): BrokerContext;
@@ -63,7 +65,9 @@ export class NodeSender {
     from: RequestContext,
     limited = (route: BrokerRoute) => route,
   ): Promise<Response> {
-    this.#routes ??= new Map(brokerRoutes(this.#options.context()).map((route) => [route.api.key, route]));
+    this.#routes ??= new Map(
+      brokerRoutes(this.#options.context(), this.#options.apis).map((route) => [route.api.key, route]),
+    );
     const route = this.#routes.get(api.key);
     const response =
       route && (await limited(route).handler(request, { ...from, apiVersion: api.maxVersion }));

@@ -94,8 +94,7 @@ export function recoveredImage(survivor: Survivor, index: number): MetadataImage
     ...partitionRecords(survivor),
     ...transactionRecords(image),
     ...groupRecords(survivor),
-    // An interrupted backup must not resume, because the records up to its cut may be lost.
-    ...Array.from(image.backupHolds.keys(), (holdId) => ({ type: 'RemoveBackupHold' as const, holdId })),
+    ...image.rules.afterQuorumLoss(image),
     { type: 'ProducerIds', nextProducerId: nextProducerIdAt(image, nowWallMs) + PRODUCER_ID_JUMP },
   ];
   const ownership = image.producerIdOwnership;

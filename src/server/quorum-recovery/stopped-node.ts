@@ -41,7 +41,11 @@ export interface StoppedNode {
 }
 
 /** Reads a node's metadata. @throws QuorumRecoveryError, RaftError, IdentityError, DiskError */
-export async function readStoppedNode(ports: RecoveryPorts, dataDir: string): Promise<StoppedNode> {
+export async function readStoppedNode(
+  ports: RecoveryPorts,
+  dataDir: string,
+  empty: MetadataImage,
+): Promise<StoppedNode> {
   const { disk } = ports;
   const { nodeId: id, directoryId } = await readIdentity(disk, dataDir);
   // A killed recovery may have left its last rename only in the page cache.
@@ -53,7 +57,7 @@ export async function readStoppedNode(ports: RecoveryPorts, dataDir: string): Pr
     await storage.close();
     if (!recovered) continue;
     const { header, data, hardState, entries } = recovered;
-    const store = new MetadataStore(PROTOCOL_VERSION);
+    const store = new MetadataStore(PROTOCOL_VERSION, empty);
     store.restore(header.index, data);
     store.apply(entries);
     return {

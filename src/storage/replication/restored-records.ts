@@ -2,7 +2,6 @@
 
 import { COMPRESSION } from '../../protocol/codecs/compression.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
-import { RESTORE_OFFSETS_MAX } from '../../protocol/messages/restore.ts';
 import { fillerMarker } from '../../protocol/records/filler.ts';
 import { isMirroredProducerId, mirroredProducerId } from '../../protocol/records/producer-id-ranges.ts';
 import {
@@ -16,6 +15,7 @@ import {
   verifyBatch,
 } from '../../protocol/records/record-batch.ts';
 import { readMarker } from '../../protocol/records/transaction-marker.ts';
+import { RESTORE_OFFSETS_MAX } from '../../protocol/recovery/offset-gaps.ts';
 import { emptyBatch } from '../log/corruption/gaps.ts';
 import type { ReplicaLog } from './types.ts';
 

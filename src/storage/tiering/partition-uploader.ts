@@ -1,8 +1,7 @@
 /** Decides when the leader of a tiered partition uploads, and applies the retention of both tiers together. */
 
-import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
+import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
 import type { RemoteContent, RemoteEntry } from '../../cluster/metadata/sections/remote-logs.ts';
-import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
 import { expiryTimeMs, isTimeAgreed } from '../../platform/time/agreed-time.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { AgedOffsets } from '../log/retention/aged-offsets.ts';
@@ -116,7 +115,7 @@ export class PartitionUploader {
       );
       const [first] = await withoutDeleted(state.entries, offset, remote.childrenOf);
       await remote.commit(leaderEpoch, (current) => {
-        if (isHeldForBackup(host.image(), topicId) || log.config !== config) return undefined;
+        if (isHeld(host.image(), topicId) || log.config !== config) return undefined;
         if (current.startOffset > offset) return undefined;
         const next = trimmed(current, offset, current.lastEpoch);
         const entries = next.entries.map((entry) => (entry.id === first?.id ? first : entry));
@@ -159,10 +158,7 @@ export class PartitionUploader {
   get #cutOffset(): number {
     const { topicId, partition, overridesHolds } = this.led.log;
     const image = this.#context.host.image();
-    const cutMs = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '')?.timeMs ?? -1;
-    return !overridesHolds && cutMs >= 0
-      ? neededByHeldCut(image, topicId, partition)
-      : Number.POSITIVE_INFINITY;
+    return overridesHolds ? Number.POSITIVE_INFINITY : image.rules.uploadEndOffset(image, topicId, partition);
   }
 
   get #hasGap(): boolean {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeRecords } from '../../../src/cluster/metadata/records.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { Harness } from './support/harness.ts';
 
@@ -43,7 +43,7 @@ describe('the feature level', () => {
     expect(h.shell.featureLevels()).toEqual({ level: 2, heldBackBy: [2] });
     await h.heartbeat({ ...second, catalogueVersion: 3 });
     expect(h.image.featureLevel).toBe(3);
-    const records = h.log.flatMap((payload) => decodeRecords(payload));
+    const records = h.log.flatMap((payload) => METADATA_FORMAT.decode(payload));
     expect(records.filter(({ type }) => type === 'CatalogueLevel')).toEqual([
       { type: 'CatalogueLevel', level: 3 },
     ]);

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { decodeRecords } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { runs } from '../../runs.ts';
 import { Model, type Step, WEIGHTS } from './support/model.ts';
 
@@ -14,7 +14,7 @@ const joined = (image: MetadataImage) => new Uint8Array(Buffer.concat([...encode
 function replay(from: MetadataImage, log: readonly Uint8Array[], end: number): MetadataImage {
   let image = from;
   for (let index = image.index + 1; index <= end; index++)
-    image = image.apply(decodeRecords(log[index - 1] ?? new Uint8Array(0)), index);
+    image = image.apply(METADATA_FORMAT.decode(log[index - 1] ?? new Uint8Array(0)), index);
   return image;
 }
 
@@ -56,8 +56,8 @@ test('invariants hold under random broker failures, ISR changes, topic changes a
       // Once everything is committed, the speculative, replayed and restored images must be equal.
       expect(joined(h.shell.speculativeImage())).toEqual(joined(h.image));
       const at = snapshotPoint % (h.committed + 1);
-      const before = replay(MetadataImage.EMPTY, h.log, at);
-      const restored = decodeSnapshot(joined(before), at);
+      const before = replay(EMPTY_IMAGE, h.log, at);
+      const restored = decodeSnapshot(joined(before), at, EMPTY_IMAGE);
       expect(joined(replay(restored, h.log, h.committed))).toEqual(joined(h.image));
     }),
     { numRuns: RUNS },

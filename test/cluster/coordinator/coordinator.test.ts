@@ -1,7 +1,8 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../../src/cluster/coordinator/limits.ts';
-import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
@@ -74,7 +75,8 @@ const fetch = (groupId: string) =>
 
 /** The maximum size of a Raft entry (`proposalBytesMax`). */
 const ENTRY_BYTES_MAX = 4 * 1024 * 1024;
-const entryBytes = (records: readonly MetadataRecord[]) => encodeRecords(records, PROTOCOL_VERSION).length;
+const entryBytes = (records: readonly MetadataRecord[]) =>
+  METADATA_FORMAT.encode(records, PROTOCOL_VERSION).length;
 
 /** Returns whether a promise has settled, without waiting for it. */
 async function isDone(promise: Promise<unknown>): Promise<boolean> {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import { type GroupKind, MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { GroupKind } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 
 const consumer = {
@@ -25,8 +26,8 @@ test.each<[string, GroupKind, MetadataRecord[]]>([
   ['a group whose topology is cleared', 'consumer', [topology, consumer, { ...topology, topology: null }]],
 ])('%s has the kind %s, before and after a snapshot', (_, kind, records) => {
   const level = { type: 'CatalogueLevel', level: FEATURE_LEVEL.streamsGroups } as const;
-  const image = MetadataImage.EMPTY.apply([level, ...records], 1);
+  const image = EMPTY_IMAGE.apply([level, ...records], 1);
   expect(image.groups.get('g')?.kind).toBe(kind);
-  const restored = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), 1);
+  const restored = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), 1, EMPTY_IMAGE);
   expect(restored.groups.get('g')?.kind).toBe(kind);
 });

@@ -8,8 +8,8 @@ import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { stateOf } from '../../../src/cluster/coordinator/describe.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../../src/cluster/coordinator/limits.ts';
 import { parseKey, toKeys, toTopics } from '../../../src/cluster/coordinator/partitions.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type {
@@ -70,8 +70,8 @@ interface Pending {
 
 export class GroupWorld {
   nowMs = 1_000;
-  committed = MetadataImage.EMPTY;
-  speculative = MetadataImage.EMPTY;
+  committed = EMPTY_IMAGE;
+  speculative = EMPTY_IMAGE;
   /** The session is short enough for absent static members to expire while the group stabilizes. */
   readonly limits: GroupLimits = { ...GROUP_LIMITS, groupConsumerSessionTimeoutMs: 10_000 };
   readonly members: WorldMember[] = [];

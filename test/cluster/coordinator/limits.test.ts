@@ -10,6 +10,7 @@ import {
 } from '../../../src/cluster/coordinator/transactions/limits.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
 import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
@@ -36,7 +37,11 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
   void log.propose([{ type: 'CatalogueLevel', level }, ...topicRecords('t', TOPIC, 1)]);
   /** Simulates a failover to a node that restores its state from a snapshot. */
   const failOver = () => {
-    log.committed = decodeSnapshot(Buffer.concat([...encodeSnapshot(log.committed)]), log.committed.index);
+    log.committed = decodeSnapshot(
+      Buffer.concat([...encodeSnapshot(log.committed)]),
+      log.committed.index,
+      EMPTY_IMAGE,
+    );
     log.lose();
     groups.onLeader();
     transactions.onLeader(1);

@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import type { JoinGroupResponse } from '../../../src/protocol/messages/join-group.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
@@ -27,7 +28,7 @@ let nowMs: number;
 beforeEach(() => {
   nowMs = 1_000;
   const level: MetadataRecord = { type: 'CatalogueLevel', level: PROTOCOL_VERSION };
-  image = MetadataImage.EMPTY.apply([level, ...topicRecords('t', TOPIC, 4)], 1);
+  image = EMPTY_IMAGE.apply([level, ...topicRecords('t', TOPIC, 4)], 1);
   core = new GroupCoordinatorCore(GROUP_LIMITS);
   core.reset(image, now());
 });
@@ -137,7 +138,7 @@ describe('when the first member of the consumer protocol joins', () => {
 });
 
 test('Kafka clients get a retriable error below the required feature level', () => {
-  image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 4), 1);
+  image = EMPTY_IMAGE.apply(topicRecords('t', TOPIC, 4), 1);
   expect(() => join('old', ['range'])).toThrow(code('COORDINATOR_NOT_AVAILABLE'));
   expect(() => beat('new', 0)).toThrow(code('COORDINATOR_NOT_AVAILABLE'));
 });

@@ -3,8 +3,9 @@ import type { Phase } from '../../../src/cluster/coordinator/classic/classic-gro
 import { decideDeleteOffsets } from '../../../src/cluster/coordinator/deletion.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { expiredOffsets } from '../../../src/cluster/coordinator/offsets.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { RecordOf } from '../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { STORED_GROUPS } from './support/fakes.ts';
 
@@ -54,7 +55,7 @@ function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }
     commitTimestampMs: COMMITTED_AT_MS,
   };
   const topicIds = Object.values(TOPICS);
-  return MetadataImage.EMPTY.apply(
+  return EMPTY_IMAGE.apply(
     [
       ...Object.entries(TOPICS).map(([name, topicId]) => ({ type: 'Topic' as const, name, topicId })),
       ...topicIds.map((topicId) => ({

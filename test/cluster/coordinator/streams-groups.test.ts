@@ -3,8 +3,9 @@ import { beforeEach, describe, expect, it, test } from 'vitest';
 import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { resolveTopology } from '../../../src/cluster/coordinator/streams/topology.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
 import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import {
@@ -56,7 +57,7 @@ let topics: number;
 
 beforeEach(() => {
   topics = 0;
-  image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }], 1);
+  image = EMPTY_IMAGE.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }], 1);
   core = new GroupCoordinatorCore(GROUP_LIMITS);
   core.reset(image, NOW);
 });
@@ -509,7 +510,7 @@ test('a topology update hands over changed tasks, and is undone when its members
 });
 
 test('at feature level 12 nothing new is stored, and its members can be upgraded later', () => {
-  image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: 12 }], 1);
+  image = EMPTY_IMAGE.apply([{ type: 'CatalogueLevel', level: 12 }], 1);
   createAll();
   const clientTags = [{ key: 'odradek.standby.replicas', value: '1' }];
   const [a, b] = [new Instance('a', { clientTags }), new Instance('b', { clientTags })];

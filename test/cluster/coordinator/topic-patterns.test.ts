@@ -6,9 +6,10 @@ import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { decideDeleteOffsets } from '../../../src/cluster/coordinator/deletion.ts';
 import { describeGroup } from '../../../src/cluster/coordinator/describe.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
@@ -24,7 +25,7 @@ describe('a member that subscribes by a pattern', () => {
   let core: GroupCoordinatorCore;
 
   beforeEach(() => {
-    image = MetadataImage.EMPTY;
+    image = EMPTY_IMAGE;
     core = new GroupCoordinatorCore(GROUP_LIMITS);
     core.reset(image, NOW);
     apply(topicRecords('orders-eu', idOf(1), 2));

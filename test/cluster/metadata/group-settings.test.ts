@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { GROUP_LIMITS, withGroupConfigs } from '../../../src/cluster/coordinator/limits.ts';
 import { groupConfigsConflict, parseStreamsConfig } from '../../../src/cluster/metadata/group-config.ts';
-import { settingsOf, shareConfigOf } from '../../../src/cluster/metadata/group-settings.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { settingsOf } from '../../../src/cluster/metadata/group-settings.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { shareConfigOf } from '../../../src/cluster/metadata/share-config.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { topicRecords } from '../coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -21,7 +22,7 @@ const own = (groupId: string, name: string, value: number): MetadataRecord => ({
   name,
   value: String(value),
 });
-const imageOf = (...records: MetadataRecord[]) => MetadataImage.EMPTY.apply(records, 1);
+const imageOf = (...records: MetadataRecord[]) => EMPTY_IMAGE.apply(records, 1);
 
 test('a share group inherits the defaults that it does not override, and a queue inherits none', () => {
   const image = imageOf(

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { deltaOf } from '../../../src/cluster/metadata/delta.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../../src/cluster/metadata/records.ts';
 import { Entry } from '../../../src/cluster/metadata/section.ts';
 import { topics } from '../../../src/cluster/metadata/sections/topics.ts';
@@ -15,6 +15,7 @@ import {
   topicConfigOf,
   topicConfigProblem,
 } from '../../../src/cluster/metadata/topic-config.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { topicNameProblem } from '../../../src/protocol/topics/topic-name.ts';
@@ -48,7 +49,7 @@ function filled(): MetadataImage {
     partition(id(i), 1),
     { type: 'Config', topicId: id(i), name: 'retention.ms', value: '5' },
   ]);
-  return MetadataImage.EMPTY.apply(topics, 1).apply([offset('__proto__', id(0), 7)], 2);
+  return EMPTY_IMAGE.apply(topics, 1).apply([offset('__proto__', id(0), 7)], 2);
 }
 
 describe('image', () => {
@@ -90,7 +91,7 @@ describe('image', () => {
       { length: 300 },
       (_, n): MetadataRecord => ({ type: 'GroupOffsets', groupId: `g${n}`, commits }),
     );
-    const image = MetadataImage.EMPTY.apply(records, 1);
+    const image = EMPTY_IMAGE.apply(records, 1);
     const sizes = Array.from(encodeSnapshot(image), ({ length }) => length);
     expect(Math.max(...sizes)).toBeLessThan(64 * 1024);
   });
@@ -98,11 +99,11 @@ describe('image', () => {
   test('a snapshot restores the image, and equal images have equal snapshots', () => {
     const image = filled();
     const bytes = joined(encodeSnapshot(image));
-    const restored = decodeSnapshot(bytes, image.index);
+    const restored = decodeSnapshot(bytes, image.index, EMPTY_IMAGE);
     expect(joined(encodeSnapshot(restored))).toEqual(bytes);
     expect(restored.topicByName('constructor')?.config.retentionMs).toBe(5);
     for (let end = 1; end < bytes.length; end += 7)
-      expect(() => decodeSnapshot(bytes.subarray(0, end), 2)).toThrow();
+      expect(() => decodeSnapshot(bytes.subarray(0, end), 2, EMPTY_IMAGE)).toThrow();
   });
 
   test('a snapshot preserves the full state of brokers, groups and transactions', () => {
@@ -196,7 +197,7 @@ describe('image', () => {
       },
     ];
     const image = filled().apply(records, 3);
-    const restored = decodeSnapshot(joined(encodeSnapshot(image)), 3);
+    const restored = decodeSnapshot(joined(encodeSnapshot(image)), 3, EMPTY_IMAGE);
     expect(restored.brokers.toJS()).toEqual(image.brokers.toJS());
     expect(restored.groups.toJS()).toEqual(image.groups.toJS());
     expect(restored.transactions.toJS()).toEqual(image.transactions.toJS());
@@ -208,21 +209,21 @@ describe('image', () => {
     const old = filled();
     const raised = old.apply([{ type: 'CatalogueLevel', level: 7 }], 3);
     const bytes = joined(encodeSnapshot(raised));
-    expect(snapshotLevel(bytes)).toBe(7);
-    expect(snapshotLevel(joined(encodeSnapshot(old)))).toBe(2);
-    expect(decodeSnapshot(bytes, 3).featureLevel).toBe(7);
-    const [header, level] = decodeSnapshotRecords(bytes);
+    expect(snapshotLevel(bytes, METADATA_FORMAT)).toBe(7);
+    expect(snapshotLevel(joined(encodeSnapshot(old)), METADATA_FORMAT)).toBe(2);
+    expect(decodeSnapshot(bytes, 3, EMPTY_IMAGE).featureLevel).toBe(7);
+    const [header, level] = decodeSnapshotRecords(bytes, METADATA_FORMAT);
     expect([header?.type, level?.type]).toEqual(['SnapshotHeader', 'CatalogueLevel']);
     // Replace everything after the first chunk with unknown data.
     const chunkEnd = 4 + new DataView(bytes.buffer).getUint32(0);
     const unknown = Uint8Array.of(...bytes.subarray(0, chunkEnd), 0, 0, 0, 4, 0x91, 0x92, 99, 0x90);
-    expect(() => decodeSnapshot(unknown, 3)).toThrow('unknown metadata record type 99');
-    expect(snapshotLevel(unknown)).toBe(7);
+    expect(() => decodeSnapshot(unknown, 3, EMPTY_IMAGE)).toThrow('unknown metadata record type 99');
+    expect(snapshotLevel(unknown, METADATA_FORMAT)).toBe(7);
     expect(() => raised.apply([{ type: 'CatalogueLevel', level: 6 }], 4)).toThrow();
   });
 
   test('a broker epoch is the index of its registration and survives a snapshot', () => {
-    const image = MetadataImage.EMPTY.apply(
+    const image = EMPTY_IMAGE.apply(
       [
         {
           type: 'RegisterBroker',
@@ -237,7 +238,7 @@ describe('image', () => {
       ],
       41,
     );
-    const restored = decodeSnapshot(joined(encodeSnapshot(image)), 60);
+    const restored = decodeSnapshot(joined(encodeSnapshot(image)), 60, EMPTY_IMAGE);
     expect(restored.brokers.get(4)).toEqual(image.brokers.get(4));
     expect(restored.brokers.get(4)?.epoch).toBe(41);
   });

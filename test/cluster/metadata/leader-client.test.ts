@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import {
   LeaderClient,
   type RetryOptions,
   type SendToNode,
 } from '../../../src/cluster/metadata/leader-client.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { KafkaError } from '../../../src/protocol/errors/errors.ts';
 import type { LookupKeysRequest } from '../../../src/protocol/messages/lookup-keys.ts';
 import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
@@ -15,7 +15,7 @@ import { topicRecords } from '../coordinator/support/fakes.ts';
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const DISCONNECTED = new Error('disconnected');
 const ledBy = (leader: number) =>
-  MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 1, { replicas: [1, 2], leader }), 1);
+  EMPTY_IMAGE.apply(topicRecords('t', TOPIC, 1, { replicas: [1, 2], leader }), 1);
 
 function setUp(respond: (nodeId: number, request: unknown) => unknown = () => undefined) {
   const world = new SimWorld({ seed: 1 });

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { offsetsTopicIn } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { offsetsPartitionOf } from '../../../src/cluster/metadata/sections/groups.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 
 const TOPIC = uuidFrom(new Uint8Array(16).fill(1));
@@ -19,7 +20,7 @@ function commit(groupId: string, ...partitions: number[]): MetadataRecord {
 
 const level = (number: number): MetadataRecord => ({ type: 'CatalogueLevel', level: number });
 const restored = (image: MetadataImage) =>
-  decodeSnapshot(new Uint8Array(Buffer.concat([...encodeSnapshot(image)])), image.index);
+  decodeSnapshot(new Uint8Array(Buffer.concat([...encodeSnapshot(image)])), image.index, EMPTY_IMAGE);
 const logOffsets = (image: MetadataImage, groupId: string) =>
   image.groups
     .get(groupId)
@@ -34,7 +35,7 @@ describe('log offsets in __consumer_offsets', () => {
   });
 
   test('increase by one with each commit in the partition', () => {
-    const image = MetadataImage.EMPTY.apply([level(4)], 1)
+    const image = EMPTY_IMAGE.apply([level(4)], 1)
       .apply([commit('test', 0, 1), commit('', 0), commit('polygenelubricants', 0)], 2)
       .apply([commit('test', 1)], 3);
     expect(logOffsets(image, 'test')).toEqual({ 0: 0, 1: 2 });
@@ -44,7 +45,7 @@ describe('log offsets in __consumer_offsets', () => {
   });
 
   test('are preserved by a snapshot and continue after it', () => {
-    const image = MetadataImage.EMPTY.apply([level(4)], 1)
+    const image = EMPTY_IMAGE.apply([level(4)], 1)
       .apply([commit('test', 0, 1, 2)], 2)
       .apply(
         [commit('test', 0), { type: 'RemoveGroupOffsets', groupId: 'test', topicId: TOPIC, partition: 0 }],
@@ -57,7 +58,7 @@ describe('log offsets in __consumer_offsets', () => {
   });
 
   test('are assigned to existing commits when the feature level enables the topic', () => {
-    const old = MetadataImage.EMPTY.apply([level(3)], 1).apply([commit('test', 0, 1)], 2);
+    const old = EMPTY_IMAGE.apply([level(3)], 1).apply([commit('test', 0, 1)], 2);
     expect(restored(old).groups.toJS()).toEqual(old.groups.toJS());
     expect(offsetsTopicIn(old)).toBeUndefined();
     const raised = old.apply([level(4)], 3);

@@ -1,13 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RecordCodec } from '../../../src/cluster/metadata/record-codec.ts';
-import {
-  decodeRecords,
-  encodeRecords,
-  type MetadataRecord,
-  RECORDS,
-} from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import type { RecordIn } from '../../../src/cluster/metadata/section.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
 import { ProtocolError } from '../../../src/protocol/errors/protocol-error.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
@@ -63,13 +59,13 @@ const samples: MetadataRecord[] = [
 describe('metadata records', () => {
   test('a record is rejected below its feature level', () => {
     const record: MetadataRecord = { type: 'CatalogueLevel', level: 3 };
-    expect(() => encodeRecords([record], 2)).toThrow(
+    expect(() => METADATA_FORMAT.encode([record], 2)).toThrow(
       expect.objectContaining({
         code: 'UNSUPPORTED_VERSION',
         message: 'CatalogueLevel requires feature level 3, but the cluster is at level 2',
       }),
     );
-    expect(decodeRecords(encodeRecords([record], 3))).toEqual([record]);
+    expect(METADATA_FORMAT.decode(METADATA_FORMAT.encode([record], 3))).toEqual([record]);
   });
 
   test('a field is omitted below its feature level and must have its default value there', () => {
@@ -106,26 +102,26 @@ describe('metadata records', () => {
   });
 
   test('every record type has a unique id', () => {
-    const ids = Object.values(RECORDS).map(({ id }) => id);
+    const ids = Object.values(METADATA_FORMAT.records).map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
   test('records survive an encoding round trip', () => {
-    expect(decodeRecords(encodeRecords(samples, PROTOCOL_VERSION))).toEqual(samples);
+    expect(METADATA_FORMAT.decode(METADATA_FORMAT.encode(samples, PROTOCOL_VERSION))).toEqual(samples);
   });
 
   test("a new leader's no-op entry has no records", () => {
-    expect(decodeRecords(new Uint8Array(0))).toEqual([]);
+    expect(METADATA_FORMAT.decode(new Uint8Array(0))).toEqual([]);
   });
 
   test('a corrupt entry throws only ProtocolError', () => {
-    const bytes = encodeRecords(samples, PROTOCOL_VERSION);
+    const bytes = METADATA_FORMAT.encode(samples, PROTOCOL_VERSION);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, truncate) => {
         const corrupt = truncate ? bytes.slice(0, at + 1) : bytes.slice();
         if (!truncate) corrupt[at] = value;
         try {
-          decodeRecords(corrupt);
+          METADATA_FORMAT.decode(corrupt);
         } catch (error) {
           expect(error).toBeInstanceOf(ProtocolError);
         }
@@ -136,6 +132,6 @@ describe('metadata records', () => {
 
   test('a record that this release does not know is rejected, never skipped', () => {
     // These bytes are the MessagePack encoding of [[99, []]], a record of the unknown type 99.
-    expect(() => decodeRecords(new Uint8Array([0x91, 0x92, 99, 0x90]))).toThrow(ProtocolError);
+    expect(() => METADATA_FORMAT.decode(new Uint8Array([0x91, 0x92, 99, 0x90]))).toThrow(ProtocolError);
   });
 });

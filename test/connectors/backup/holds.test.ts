@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { tableOf } from '../../../chaos/checker/backup-contents.ts';
 import { listBackupIds } from '../../../src/connectors/backup/catalog.ts';
 import { bytesOf, segmentsOf } from '../../../src/connectors/backup/manifest.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import '../../../src/client/admin/queues/queues.ts';
 import '../../../src/client/queue/engine.ts';
 import { string, UnrecoverableError } from '../../../src/client/index.ts';
@@ -38,7 +39,7 @@ test('DeleteRecords waits until its topic is copied', async () => {
   await t.settle(admin.deleteRecords([{ topic: 'small', partition: 0, offset: 1 }]));
   const deleteFive = () => t.settle(admin.deleteRecords([{ topic: 't', partition: 0, offset: 5 }]));
   await expect(deleteFive()).rejects.toThrow('a backup is copying t');
-  const restarted = decodeSnapshot(Buffer.concat([...encodeSnapshot(t.image())]), 1);
+  const restarted = decodeSnapshot(Buffer.concat([...encodeSnapshot(t.image())]), 1, EMPTY_IMAGE);
   expect(restarted.backupHolds.toJS()).toEqual(t.image().backupHolds.toJS());
   expect(restarted.knownBackupIds).toEqual(t.image().knownBackupIds);
   const first = await finish();

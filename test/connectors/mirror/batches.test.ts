@@ -8,7 +8,6 @@ import {
   slicesOf,
   withMarker,
 } from '../../../src/connectors/mirror/batches.ts';
-import { RESTORE_OFFSETS_MAX } from '../../../src/protocol/messages/restore.ts';
 import { mirroredProducerId } from '../../../src/protocol/records/producer-id-ranges.ts';
 import {
   FIELD,
@@ -20,6 +19,7 @@ import {
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { RecordCursor } from '../../../src/protocol/records/record-cursor.ts';
 import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
+import { RESTORE_OFFSETS_MAX } from '../../../src/protocol/recovery/offset-gaps.ts';
 
 function batchAt(offset: number, count: number, transactional = false, epoch = 0): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1024, transactional });

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
 import { firstOffsetOf } from '../../../src/cluster/metadata/sections/topics.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { loadFormat } from '../../../src/schemas/registry/formats/index.ts';
 import { register } from '../../../src/schemas/registry/registering.ts';
 import { SchemasTopic } from '../../../src/schemas/registry/schemas-topic.ts';
@@ -70,7 +71,7 @@ describe('after a forced promotion', () => {
       expect((await source.admin.describeMirrors())[0]?.topics.flatMap(({ warnings }) => warnings)).toEqual(
         [],
       );
-      const image = decodeSnapshot(Buffer.concat([...encodeSnapshot(target.image())]), 1);
+      const image = decodeSnapshot(Buffer.concat([...encodeSnapshot(target.image())]), 1, EMPTY_IMAGE);
       const topic = image.topicByName('t');
       expect(topic?.partitions.map(({ partition }) => firstOffsetOf(topic, partition))).toEqual([
         undefined,

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { sampleMirrors } from '../../../src/cluster/controller/controller-events.ts';
 import { reportFailure } from '../../../src/connectors/mirror/mirror.ts';
 import { mirrorOf } from '../../../src/connectors/runtime/list/describe.ts';
+import { sampleMirrors } from '../../../src/mirrors/metrics.ts';
 import { between } from './support.ts';
 
 test(

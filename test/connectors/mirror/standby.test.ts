@@ -12,6 +12,7 @@ import {
   positionIn,
   sealStandby,
 } from '../../../src/connectors/mirror/standby/held-cut.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../../src/protocol/messages/standby.ts';
 import { lastEndMs } from '../../../src/security/credentials.ts';
 import { count as counted, streams } from '../../../src/streams/index.ts';
@@ -64,7 +65,7 @@ describe('cuts', () => {
         .source.sendAny(DescribeStandbys, { topics: [{ name: 't' }] });
       expect(standbys).toMatchObject([{ name: 'default', topics: [{ partitions: [{ stableOffset: 20 }] }] }]);
       for (const image of [source.image(), target.image()]) {
-        const copy = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), image.index);
+        const copy = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), image.index, EMPTY_IMAGE);
         expect([copy.standbys.toJS(), copy.standbyCuts.toJS()]).toEqual([
           image.standbys.toJS(),
           image.standbyCuts.toJS(),
@@ -329,7 +330,7 @@ describe('topics', () => {
       expect(await target.admin.listTopics()).toEqual([]);
       expect((await mirror())?.deletedTopics?.map(({ name }) => name).sort()).toEqual(['t', 'u']);
       const image = target.image();
-      const copy = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), image.index);
+      const copy = decodeSnapshot(Buffer.concat([...encodeSnapshot(image)]), image.index, EMPTY_IMAGE);
       expect([copy.topics.toJS(), copy.topicIds.size]).toEqual([image.topics.toJS(), 0]);
       const { mirror: name } = await operator
         .connect()

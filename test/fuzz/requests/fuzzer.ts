@@ -4,13 +4,13 @@ import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import * as apis from '../../../src/server/apis/handlers/index.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import type { Fuzzer, Kind } from '../harness/fuzzer.ts';
 import { EXISTING } from '../harness/target.ts';
 import { requestOf } from './cases.ts';
 
-const APIS = [ApiVersions, ...Object.values(apis).map(({ api }) => api), ...RAFT_APIS] as AnyApi[];
+const APIS = [ApiVersions, ...SERVED_APIS.map(({ api }) => api), ...RAFT_APIS] as AnyApi[];
 
 /**
  * Each cost is bounded by a constant plus an amount per list entry, per request byte and per created object.

@@ -1,7 +1,7 @@
 /** Pausing, concurrency and rate limits, listing and discarding, as partition leaders apply them. */
 
 import { expect, test } from 'vitest';
-import type { OdradekNode } from '../../../src/server/odradek-node.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 type Sim = Awaited<ReturnType<typeof simulatedQueue>>;

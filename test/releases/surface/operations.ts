@@ -12,10 +12,10 @@ import { SINK_METRICS } from '../../../src/connectors/sinks/metrics.ts';
 import { commonKeys, type KindKeys } from '../../../src/connectors/sinks/settings.ts';
 import { SOURCE_METRICS } from '../../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../../src/connectors/sources/settings.ts';
+import { allMetrics } from '../../../src/node/metrics.ts';
 import type { Metric } from '../../../src/platform/ports.ts';
 import { configSchema } from '../../../src/server/config/config.ts';
 import { OPERATIONS } from '../../../src/server/http/operations.ts';
-import { allMetrics } from '../../../src/server/metrics.ts';
 
 /** Each valid value has its own line, so that a new one is an addition. */
 const choiceLines = (subject: string, choices: readonly unknown[] = []): string[] =>

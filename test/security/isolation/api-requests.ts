@@ -1,4 +1,5 @@
 /** Builds requests for any API from its declaration, aimed at records that exist. */
+
 import * as fc from 'fast-check';
 import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
@@ -6,13 +7,13 @@ import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { FROM } from '../../../src/protocol/messages/subscribe.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
-import * as handlers from '../../../src/server/apis/handlers/index.ts';
 import type { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { anyValue } from '../../protocol/support/arbitrary.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import type { Aim } from './world.ts';
 
-export const APIS = [ApiVersions, ...Object.values(handlers).map(({ api }) => api), ...RAFT_APIS] as AnyApi[];
+export const APIS = [ApiVersions, ...SERVED_APIS.map(({ api }) => api), ...RAFT_APIS] as AnyApi[];
 
 /** Returns whether a message has a field that can hold arbitrary bytes. */
 export function carriesBytes({ shape }: Schema<unknown>): boolean {

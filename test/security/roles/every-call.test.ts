@@ -14,10 +14,10 @@ import { QueryJobs, RunJobCalls } from '../../../src/protocol/messages/job-calls
 import { JOB_COMMAND, UpdateJobs } from '../../../src/protocol/messages/update-jobs.ts';
 import { JOB_CHANGES, JOB_QUERIES } from '../../../src/protocol/queues/job-calls.ts';
 import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
-import * as handlers from '../../../src/server/apis/handlers/index.ts';
 import { OPERATIONS } from '../../../src/server/http/operations.ts';
 import { CLIENT, OPEN_ACCESS, resetWorld, world } from '../../server/apis/support/fake-broker.ts';
 import { isDenied, NAME } from '../../server/apis/support/sample-requests.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { withRoles } from './support.ts';
 
 /** Each role is granted on `NAME`, which is also the topic, the queue, the group and the mirror of each request. */
@@ -186,7 +186,7 @@ beforeAll(() => {
   world.context = { ...world.context, access };
 });
 
-test.each(Object.values(handlers).map(({ api }) => api))('$name', async (api) => {
+test.each(SERVED_APIS.map(({ api }) => api))('$name', async (api) => {
   const allowed = await check(APIS, api.name, async (name) => {
     const from = { ...CLIENT, caller: { ...CLIENT.caller, principal: { type: 'User', name } } };
     return !(await isDenied(api, from, FIELDS[api.name]));

@@ -2,10 +2,11 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import { grantRole, revokeRole } from '../../../src/client/admin/role-changes.ts';
-import { encodeRecords, type MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { aclKey } from '../../../src/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../src/cluster/metadata/sections/scram-credentials.ts';
 import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import {
   CLUSTER_NAME,
   OPERATION,
@@ -34,7 +35,7 @@ const operator = { role: 'standby', name: '*' } as const;
 
 const itemOf = (key: string, record: MetadataRecord): CutItem => ({
   key,
-  data: encodeRecords([record], FEATURE_LEVEL.standbys),
+  data: METADATA_FORMAT.encode([record], FEATURE_LEVEL.standbys),
 });
 const removal = ({ key }: CutItem): CutItem => ({ key, data: null });
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { filterOf } from '../../../src/client/admin/acls.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { markerOf } from '../../../src/cluster/metadata/sections/roles.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { describeAcls } from '../../../src/server/apis/handlers/describe-acls.ts';
 import { CLIENT } from '../../server/apis/support/fake-broker.ts';
 
 test("Kafka's tools list a marker that an earlier release has stored, but not the record of a role", async () => {
   const role = { principal: 'User:a', role: 'worker', name: 'old', options: '' };
-  const image = MetadataImage.EMPTY.apply(
+  const image = EMPTY_IMAGE.apply(
     [
       { type: 'AccessControlEntry', ...markerOf(role) },
       { type: 'CatalogueLevel', level: 24 },

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { endRestore } from '../../../src/cluster/controller/recovery/restores.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
 import { EndRestore } from '../../../src/protocol/messages/restore.ts';
 import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
@@ -16,7 +16,7 @@ test('cancelling a restore that does not exist gets no audit line', () => {
   const topic = { name: 'orders', topicId: 'AAAAAAAAAAAAAAAAAAAAAg', publish: false };
   const request = { topics: [topic] };
   const rule = administrativeRuleOf(EndRestore) ?? expect.unreachable();
-  const response = endRestore(MetadataImage.EMPTY, request).reply(1);
+  const response = endRestore(EMPTY_IMAGE, request).reply(1);
   expect(changesIn(rule, request, response)).toEqual([]);
   const ended = { topics: [{ name: 'orders', ended: [{ topicId: topic.topicId }] }] };
   expect(changesIn(rule, request, ended)).toMatchObject([{ detail: topic, outcome: 'done' }]);

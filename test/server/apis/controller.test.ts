@@ -9,6 +9,7 @@ import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
 import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
 import { BROKER_DEFAULTS } from '../../../src/server/apis/context.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { ask, CLIENT, failure, PEER, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
@@ -113,7 +114,9 @@ describe('InitProducerId', () => {
   });
 
   it('hands out ids from one block, which parallel producers share', async () => {
-    const handler = brokerRoutes(world.context).find(({ api }) => api === InitProducerId)?.handler;
+    const handler = brokerRoutes(world.context, SERVED_APIS).find(
+      ({ api }) => api === InitProducerId,
+    )?.handler;
     let block = 1_000;
     world.onController = async (_api, request) => {
       expect(request).toEqual({ brokerId: 1, brokerEpoch: 101, pool: 0 });

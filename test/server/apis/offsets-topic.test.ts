@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
@@ -31,7 +32,11 @@ function apply(...records: MetadataRecord[]): void {
 /** Replaces the image as a restart from a snapshot would. */
 function restart(): void {
   const { image } = world;
-  world.image = decodeSnapshot(new Uint8Array(Buffer.concat([...encodeSnapshot(image)])), image.index);
+  world.image = decodeSnapshot(
+    new Uint8Array(Buffer.concat([...encodeSnapshot(image)])),
+    image.index,
+    EMPTY_IMAGE,
+  );
   expect(world.image.offsetTombstones.toJS()).toEqual(image.offsetTombstones.toJS());
 }
 

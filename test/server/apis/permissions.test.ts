@@ -14,9 +14,9 @@ import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../../../src/protocol/messages/proxy-connection.ts';
 import { NODE } from '../../../src/security/principal.ts';
 import { AccessControl, deferredPermission } from '../../../src/server/apis/auth/access-control.ts';
-import * as apis from '../../../src/server/apis/handlers/index.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { sources } from '../../tidy/sources.ts';
 import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
 import { isDenied, NAME, sampleOf } from './support/sample-requests.ts';
@@ -61,7 +61,7 @@ const give = (...records: MetadataRecord[]) => {
 };
 
 describe('permissions', () => {
-  const served = Object.values(apis).map(({ api }) => api);
+  const served = SERVED_APIS.map(({ api }) => api);
   const ruled = served.filter(({ access }) => access !== 'everybody');
 
   test('only the bootstrap APIs and the messages of a subscription require no permission', () => {
@@ -87,7 +87,7 @@ describe('permissions', () => {
 });
 
 test('fetching the offsets of the empty group id requires the permission to describe that group', async () => {
-  const route = brokerRoutes(world.context).find(({ api }) => api.name === 'OffsetFetch');
+  const route = brokerRoutes(world.context, SERVED_APIS).find(({ api }) => api.name === 'OffsetFetch');
   const from = { ...CLIENT, apiVersion: 7, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
   const request = { groupId: '', topics: null, groups: [], requireStable: false };
   await expect(async () => route?.handler(request, from)).rejects.toMatchObject({
@@ -118,7 +118,9 @@ test('before authentication, only the handlers of open APIs run', async () => {
       return allowed[name] ?? Reflect.get(all, name);
     },
   });
-  const routes = brokerRoutes(context).filter(({ api }) => ![...OPEN, ...SUBSCRIBED].includes(api.name));
+  const routes = brokerRoutes(context, SERVED_APIS).filter(
+    ({ api }) => ![...OPEN, ...SUBSCRIBED].includes(api.name),
+  );
   reached.length = 0;
   for (const { api, handler } of routes)
     await expect(async () => handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow(
@@ -129,7 +131,7 @@ test('before authentication, only the handlers of open APIs run', async () => {
 
 test('no client can add __consumer_offsets to a transaction', async () => {
   resetWorld();
-  const route = brokerRoutes(world.context).find(({ api }) => api.name === 'AddPartitionsToTxn');
+  const route = brokerRoutes(world.context, SERVED_APIS).find(({ api }) => api.name === 'AddPartitionsToTxn');
   const request = {
     transactions: [],
     v3AndBelowTransactionalId: NAME,

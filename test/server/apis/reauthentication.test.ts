@@ -1,4 +1,5 @@
 /** SASL session expiry (KIP-368): a client must re-authenticate on its connection or be disconnected. */
+
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
@@ -10,6 +11,7 @@ import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
 import { RpcServer } from '../../../src/transport/rpc/rpc-server.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/rpc/sasl-client.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { resetWorld, world } from './support/fake-broker.ts';
 
 const LIFETIME_MS = 10_000;
@@ -41,7 +43,7 @@ beforeEach(async () => {
     clock,
     timers,
     logger,
-    routes: brokerRoutes({ ...world.context, authenticator }),
+    routes: brokerRoutes({ ...world.context, authenticator }, SERVED_APIS),
   });
   await server.listen({ host: '0.0.0.0', port: 1 });
 });

@@ -1,12 +1,13 @@
 /** Every API responds to a name once, however often the request repeats it. */
+
 import { expect, test } from 'vitest';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { OffsetFetch } from '../../../src/protocol/messages/offset-fetch.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
-import * as apis from '../../../src/server/apis/handlers/index.ts';
 import { deduplicated } from '../../../src/server/apis/repeated-names.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { CLIENT, world } from './support/fake-broker.ts';
 
 /** APIs whose results match request items by position. Each item is data or a change, not a name. */
@@ -46,9 +47,7 @@ async function seenBy(api: AnyApi, request: unknown, response: unknown = {}) {
   return { response: await handler(world.context, request, CLIENT), request: seen };
 }
 
-const withLists = Object.values(apis)
-  .map(({ api }) => api)
-  .filter(({ kafka, request }) => kafka && hasList(request));
+const withLists = SERVED_APIS.map(({ api }) => api).filter(({ kafka, request }) => kafka && hasList(request));
 
 test('every client API with a list declares it as distinct or is exempt', () => {
   const others = withLists.filter(({ distinct }) => !distinct).map(({ name }) => name);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import { isRetriable } from '../../../src/client/errors.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { QueryJobs } from '../../../src/protocol/messages/job-calls.ts';
@@ -9,6 +9,7 @@ import { Metadata } from '../../../src/protocol/messages/metadata.ts';
 import { Push } from '../../../src/protocol/messages/subscribe.ts';
 import { brokerRoutes } from '../../../src/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 import { ask, CLIENT, failure, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
@@ -20,7 +21,7 @@ test.each([...declaredApis.values()].filter((api) => !ELSEWHERE.includes(api)))(
   const advice =
     `src/protocol/messages/ declares ${api.name}, but no broker serves it: ` +
     `write its handler as serves(${api.name}, ...) in src/server/apis/handlers/, and export it from index.ts there`;
-  const served = brokerRoutes(world.context).map((route) => route.api);
+  const served = brokerRoutes(world.context, SERVED_APIS).map((route) => route.api);
   expect(served.includes(api), advice).toBe(true);
 });
 
@@ -34,7 +35,7 @@ describe("Kafka's clients", () => {
     };
     const request = { topics: null, allowAutoTopicCreation: false };
     const { image } = world;
-    world.image = MetadataImage.EMPTY;
+    world.image = EMPTY_IMAGE;
     expect(await ask(Metadata, request, from)).toBeUndefined();
     expect(closed).toHaveLength(1);
     // WebSocket callers are served: Odradek clients retry, and nodes need to discover each other.
@@ -47,6 +48,6 @@ describe("Kafka's clients", () => {
 test('a starting node does not report its outdated feature level as final', async () => {
   const query = () => ask(QueryJobs, { topic: 'mails.status', calls: [], waitMs: 0 });
   await expect(query()).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
-  world.image = MetadataImage.EMPTY;
+  world.image = EMPTY_IMAGE;
   await expect(query()).rejects.toSatisfy(isRetriable);
 });

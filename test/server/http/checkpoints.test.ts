@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { LeaderClient, type SendToNode } from '../../../src/cluster/metadata/leader-client.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
 import { Checkpoints, CURSORS_TOPIC } from '../../../src/server/http/checkpoints.ts';
@@ -25,8 +25,8 @@ function resume(endOffset: number, isLagging = false) {
   };
   const image = () =>
     !isCurrent
-      ? MetadataImage.EMPTY
-      : MetadataImage.EMPTY.apply(topicRecords(CURSORS_TOPIC, topicId, 1, { replicas: [1], leader: 1 }), 1);
+      ? EMPTY_IMAGE
+      : EMPTY_IMAGE.apply(topicRecords(CURSORS_TOPIC, topicId, 1, { replicas: [1], leader: 1 }), 1);
   const value = Buffer.from(cursorText(cursor));
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
   builder.tryAppend({ timestamp: 0, key: null, value });

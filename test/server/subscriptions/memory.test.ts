@@ -2,6 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { FROM } from '../../../src/protocol/messages/subscribe.ts';
 import { ANONYMOUS } from '../../../src/security/principal.ts';
 import type { RequestContext } from '../../../src/server/apis/request-context.ts';
@@ -11,7 +12,6 @@ import {
   sizeOf,
   withPartitions,
 } from '../../../src/server/apis/validation/subscribe-request.ts';
-import type { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { STEPS_PER_SLICE } from '../../../src/server/subscriptions/slices.ts';
 import { keysOf, simulated, TOPIC } from './support.ts';
 

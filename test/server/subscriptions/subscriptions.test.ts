@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
 import { FROM, Unsubscribe } from '../../../src/protocol/messages/subscribe.ts';
-import type { OdradekNode } from '../../../src/server/odradek-node.ts';
 import { keysOf, type RawReader, simulated, TOPIC } from './support.ts';
 
 setCodecLoader(javascriptCodecs);

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import {
   EMPTY_REMOTE_LOG,
   type RemoteContent,
   type RemoteEntry,
 } from '../../../src/cluster/metadata/sections/remote-logs.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import {
   isReferenced,
   MANIFEST_ENTRIES,
@@ -107,10 +107,12 @@ test.each([
       topicId: 'A'.repeat(22),
     } as const;
     const records = Array.from({ length: partitions }, (_, partition) => ({ ...state, partition }));
-    const image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: 13 }, ...records], 1);
+    const image = EMPTY_IMAGE.apply([{ type: 'CatalogueLevel', level: 13 }, ...records], 1);
     const snapshot = Buffer.concat([...encodeSnapshot(image)]);
     expect(snapshot.length).toBeLessThan(megabytes * 1e6);
-    expect(decodeSnapshot(snapshot, 1).remoteLogs.get(state.topicId)?.get(7)).toEqual(tier.content);
+    expect(decodeSnapshot(snapshot, 1, EMPTY_IMAGE).remoteLogs.get(state.topicId)?.get(7)).toEqual(
+      tier.content,
+    );
   },
 );
 

@@ -9,7 +9,8 @@ import {
   dropRemoteLogsIfDisabled,
 } from '../../../src/cluster/controller/partitions/remote-logs.ts';
 import { configRecord } from '../../../src/cluster/controller/topics/topic-configs.ts';
-import { MetadataImage, type TopicImage } from '../../../src/cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../../src/protocol/messages/alter-remote-log.ts';
 import { limits } from '../../../src/server/config/limits-config.ts';
@@ -22,7 +23,7 @@ import { MemoryObjectStore } from '../object-store/memory-store.ts';
 
 const topicId = 'A'.repeat(22);
 const enable = { type: 'Config', topicId, name: 'remote.storage.enable', value: 'true' } as const;
-const CREATED = MetadataImage.EMPTY.apply(
+const CREATED = EMPTY_IMAGE.apply(
   [
     { type: 'Topic', name: 't', topicId },
     {
@@ -121,7 +122,7 @@ test('a sweep spares every object that is committed or still can be, however old
   for (const name of names) await store.put(name, new Uint8Array(1));
   const keptBy = (image: MetadataImage) =>
     new Sweeper(context).sweepAll(image).then(() => [...store.objects.keys()]);
-  expect(await keptBy(MetadataImage.EMPTY.at(9))).toEqual(names);
+  expect(await keptBy(EMPTY_IMAGE.at(9))).toEqual(names);
   expect(await keptBy(CREATED)).toEqual(names);
   expect(await keptBy(UPLOADED)).toEqual(names.slice(0, 2));
   latest = UPLOADED.apply([{ type: 'RemoveTopic', topicId }], 12);

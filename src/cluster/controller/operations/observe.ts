@@ -8,7 +8,6 @@ import {
 } from '../../../protocol/scaling/cluster-state.ts';
 import { ALL_BROKERS, brokerConfigIn, DEFAULT_FACTOR, isCordoned } from '../../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER, targetReplicasOf } from '../../metadata/image.ts';
-import { queueOf } from '../../metadata/queue-topics.ts';
 import { MIN_INSYNC_REPLICAS } from '../../metadata/topic-config.ts';
 import type { ControllerConfig } from '../config.ts';
 
@@ -39,7 +38,7 @@ export function observe(
   const topics = image.sortedTopics();
   const observed = topics.map((topic) => ({
     name: topic.name,
-    queue: queueOf(image, topic),
+    queue: image.rules.ownerOf(image, topic),
     partitions: topic.partitions.map((each) => ({
       partition: each.partition,
       target: targetReplicasOf(each),

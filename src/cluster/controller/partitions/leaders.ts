@@ -3,7 +3,6 @@
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { ElectLeadersRequest, ElectLeadersResponse } from '../../../protocol/messages/elect-leaders.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from '../../metadata/image.ts';
-import { isFollower } from '../../metadata/priority-leaders.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { attempt, unknownPartition } from '../responses.ts';
@@ -65,7 +64,7 @@ function electAll(
 function electPreferred(image: MetadataImage, topicName: string, index: number): RecordOf<'Partition'> {
   const { topic, partition } = find(image, topicName, index);
   const [preferred] = partition.replicas;
-  if (preferred === undefined || partition.leader === preferred || isFollower(image, topic))
+  if (preferred === undefined || partition.leader === preferred || image.rules.placesLeaders(image, topic))
     throw new KafkaError('ELECTION_NOT_NEEDED');
   if (!canMoveTo(image, partition, preferred))
     throw new KafkaError(
@@ -116,7 +115,11 @@ export function rebalanceLeaders(image: MetadataImage, partitionsMax: number): D
     draft,
     (topic, partition) => {
       const [preferred] = partition.replicas;
-      if (preferred === undefined || partition.leader === preferred || isFollower(image, topic))
+      if (
+        preferred === undefined ||
+        partition.leader === preferred ||
+        image.rules.placesLeaders(image, topic)
+      )
         return undefined;
       return canMoveTo(image, partition, preferred) ? moveLeader(partition, preferred) : undefined;
     },

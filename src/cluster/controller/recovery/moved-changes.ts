@@ -5,9 +5,9 @@ import { FREEZE_STATE } from '../../../protocol/messages/freeze.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { type FreezeImage, freezeError, movedReason } from '../../metadata/sections/freezes.ts';
-import { CLUSTER_SPECIFIC_CONFIGS } from '../../metadata/sections/mirrors.ts';
 import { sessionEndKey } from '../../metadata/session-end-keys.ts';
 import { isSelectedByDefault } from '../../metadata/standby-selection.ts';
+import { CLUSTER_SPECIFIC_CONFIGS } from '../../metadata/topic-config.ts';
 import type { Draft } from '../draft.ts';
 import { feedersOf, isAdministrator, keptPrincipalsOf } from '../standbys/access.ts';
 

@@ -1,5 +1,6 @@
 /** Handles the cut that a standby holds: its beginning, each step to a later cut, its promotion and its retirement. */
 
+import { EMPTY_IMAGE } from '../../../node/metadata.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
@@ -14,7 +15,7 @@ import type {
   StoreStandbyCut,
 } from '../../../protocol/messages/standby.ts';
 import { changedItems, groupKey, progressPrefix, USER_PREFIX } from '../../metadata/followed-items.ts';
-import { MetadataImage } from '../../metadata/image.ts';
+import type { MetadataImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { isSelected, selectsAll } from '../../metadata/name-patterns.ts';
 import type { RecordOf } from '../../metadata/records.ts';
@@ -113,7 +114,7 @@ function holdsOnlyCopies({ standbys, topics }: MetadataImage, name: string): boo
  * mirror then removes those that the source has deleted since. `isOwn` keeps that from locking out the operators.
  */
 function followHandedOver(draft: Draft, mirror: string, patterns: Parameters<typeof selectionOf>[1]): void {
-  const all = changedItems(selectionOf(MetadataImage.EMPTY, patterns), selectionOf(draft.image, patterns));
+  const all = changedItems(selectionOf(EMPTY_IMAGE, patterns), selectionOf(draft.image, patterns));
   // Progress is replaced when its topic enters the cut.
   const items = [...all].flatMap((item) => (item && !item.key.startsWith('progress ') ? [item] : []));
   items.sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -7,7 +7,7 @@ import type { CutItem } from '../../../protocol/messages/standby.ts';
 import { progressPrefix } from '../../metadata/followed-items.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
-import { decodeRecords, type MetadataRecord, type RecordOf } from '../../metadata/records.ts';
+import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { entryAt } from '../../metadata/roles.ts';
 import { aclKey } from '../../metadata/sections/acls.ts';
 import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
@@ -66,7 +66,7 @@ export class ItemWriter {
     const stored = this.#cut.items.get(key);
     const known = data ?? stored?.data;
     if (!known) return;
-    const records = decodeRecords(known);
+    const records = this.#draft.image.format.decode(known);
     const isOwn = stored?.isOwn ?? exists(this.#draft.image, records[0]);
     const end = endInItemKey(key);
     const { errorMessage } = attempt(() => {
@@ -84,7 +84,7 @@ export class ItemWriter {
     const { key, data } = item;
     const applied = this.#cut.items.get(key)?.data;
     const known = data ?? applied;
-    const [first] = known ? decodeRecords(known) : [];
+    const [first] = known ? this.#draft.image.format.decode(known) : [];
     if (known) checkKey(key, first);
     // An item without records only ends sessions.
     if (!first || isOfGroup(first) || (!data && givesAccess(first))) this.write(item);
@@ -98,7 +98,7 @@ export class ItemWriter {
     const feeders = [keptPrincipals[0], ...feedersOf(this.#draft.image)];
     for (const [deferred, { data }] of inOrder(items.filter((_, key) => key.startsWith(DEFERRED_PREFIX)))) {
       const key = sourceKeyOf(deferred);
-      const [first] = data.length > 0 ? decodeRecords(data) : [];
+      const [first] = data.length > 0 ? this.#draft.image.format.decode(data) : [];
       const isProtected =
         first?.type === 'ScramCredential'
           ? this.#isKept(`User:${first.user}`)

@@ -10,9 +10,9 @@ import type {
 import { COMPRESSION_IGNORED, COMPRESSION_TYPE } from '../../metadata/ignored-compression.ts';
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
-import { CLUSTER_SPECIFIC_CONFIGS } from '../../metadata/sections/mirrors.ts';
 import { isOverride, mirroredTopicMessage } from '../../metadata/sections/topics.ts';
 import {
+  CLUSTER_SPECIFIC_CONFIGS,
   canonicalTopicConfig,
   MIN_INSYNC_REPLICAS,
   minIsrForReplicas,
@@ -26,8 +26,6 @@ import { type Decision, Draft } from '../draft.ts';
 import { alterGroup, replaceGroup } from '../group-configs.ts';
 import { applyTopicConfig } from '../partitions/partitions.ts';
 import { checkTieringConfigs, dropRemoteLogsIfDisabled } from '../partitions/remote-logs.ts';
-import { checkDelayConfigs, delayDefaultsFor } from '../queues/delay-topics.ts';
-import { checkStatusConfigs } from '../queues/status-topics.ts';
 import { attempt, countBy, unknownTopic } from '../responses.ts';
 import { warnIfNoSpare } from './spare-replica.ts';
 import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
@@ -113,7 +111,7 @@ export function alterConfigs(
         ({ name, configOperation }) => configOperation === OPERATION.delete && topic.configs.has(name),
       );
       const isDeleted = (name: string) => deleted.some((each) => each.name === name);
-      return withDefaults(topic, changes, isDeleted, config);
+      return withDefaults(image, topic, changes, isDeleted, config);
     },
     alterBroker,
     (draft, groupId, changes) => alterGroup(draft, groupId, changes, config),
@@ -138,7 +136,7 @@ export function replaceConfigs(
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
       ...configs.map((each) => ({ ...each, configOperation: OPERATION.set })),
     ];
-    return withDefaults(topic, changes, isReset, config);
+    return withDefaults(image, topic, changes, isReset, config);
   };
   return alterTopics(image, config, request, changesOf, replaceBroker, (draft, groupId, configs) =>
     replaceGroup(draft, groupId, configs, config),
@@ -147,13 +145,14 @@ export function replaceConfigs(
 
 /** Gives each config that a request resets the value that a new topic would get. */
 function withDefaults(
+  image: MetadataImage,
   topic: TopicImage,
   changes: readonly ConfigChange[],
   isReset: (name: string) => boolean,
   config: ControllerConfig,
 ): TopicChanges {
   const targets = { name: 'delay.targets', value: topic.configs.get('delay.targets') ?? null };
-  const implied = delayDefaultsFor([targets]).filter(({ name }) => isReset(name));
+  const implied = image.rules.impliedConfigs([targets]).filter(({ name }) => isReset(name));
   const initialMinIsr = isReset(MIN_INSYNC_REPLICAS)
     ? initialMinIsrOf([], config, unconfiguredMinIsrOf(topic, config))
     : undefined;
@@ -285,8 +284,7 @@ function alterOne(
     all.push({ type: 'Config', topicId: id, name: COMPRESSION_IGNORED, value: null });
   checkFlush(draft.image, topic, records);
   checkKeyPartitioner(topic, records);
-  checkDelayConfigs(records, topic);
-  checkStatusConfigs(records, topic);
+  draft.image.rules.checkConfigs(records, topic);
   checkTieringConfigs(draft.image, config, [...records, ...protective], topic);
   checkTopicConfigs(config.topicPolicy, draft.image, id, all);
   draft.pushAll(all);

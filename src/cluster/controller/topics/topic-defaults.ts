@@ -11,7 +11,6 @@ import {
 } from '../../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { persistentMap } from '../../metadata/persistent-map.ts';
-import { isQueue, queueOf } from '../../metadata/queue-topics.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { formerNameOf, publishedNameOf } from '../../metadata/sections/topics.ts';
 import { MIN_INSYNC_REPLICAS, topicConfigOf } from '../../metadata/topic-config.ts';
@@ -100,8 +99,8 @@ function holdsWork(image: MetadataImage, { id, name, configs }: ChangedTopic): b
   const config = topicConfigOf(configs);
   return (
     Boolean(config.holdsDeadLetters || config.holdsJobCopies) ||
-    queueOf(image, { id, name, configs, config, partitions: [] }) !== undefined ||
-    isQueue(image, name) ||
+    image.rules.ownerOf(image, { id, name, configs, config, partitions: [] }) !== undefined ||
+    image.rules.isOwner(image, name) ||
     HTTP_STATE_TOPICS.includes(name) ||
     /\.dead-(letters|events)$/.test(name)
   );

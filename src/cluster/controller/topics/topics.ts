@@ -12,7 +12,6 @@ import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../../protoco
 import { topicNameProblem } from '../../../protocol/topics/topic-name.ts';
 import { ALL_BROKERS, brokerConfigIn, DEFAULT_FACTOR } from '../../metadata/broker-configs.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../../metadata/image.ts';
-import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { describedConfigsOf, mirroredTopicMessage } from '../../metadata/sections/topics.ts';
@@ -27,15 +26,7 @@ import { checkManualReplicas, newPartitionRecord, placeReplicas } from '../parti
 import { applyTopicConfig } from '../partitions/partitions.ts';
 import { addLoad, ClusterLoad, type Load } from '../partitions/placement.ts';
 import { checkTieringConfigs } from '../partitions/remote-logs.ts';
-import {
-  checkDelayConfigs,
-  checkDelayPartitions,
-  delayDefaultsFor,
-  hasDelayTargets,
-} from '../queues/delay-topics.ts';
-import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from '../queues/status-topics.ts';
 import { attempt, countBy, unknownTopic } from '../responses.ts';
-import { checkNotReserved } from '../standbys/reserved-names.ts';
 import { warnIfNoSpare } from './spare-replica.ts';
 import { configRecord, initialMinIsrOf, minIsrConfigs } from './topic-configs.ts';
 import { configsAfter, markImplied, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
@@ -133,8 +124,7 @@ export class Topics {
       if (!staged)
         return this.#createOne(draft, topic, entropy.topicIds[index] ?? ZERO_UUID, budget, entropy.start);
       const { configs } = this.#configsOf(draft, topic, staged.id);
-      if (hasDelayTargets(configs)) checkDelayPartitions(staged.partitions.length);
-      if (hasJobTargets(configs)) checkStatusPartitions(staged.partitions.length);
+      draft.image.rules.checkPartitions(configs, staged.partitions.length);
       // Replication and uploads have been relying on these configs, so a resumed restore keeps them.
       const isFixed = (name: string) => name === MIN_INSYNC_REPLICAS || name === 'remote.storage.enable';
       const wanted = new Map(configs.map(({ name, value }) => [name, value]));
@@ -161,7 +151,7 @@ export class Topics {
       minIsrFloorOf(this.#config.topicPolicy, name),
     );
     const initialMinIsr = initialMinIsrOf(topic.configs, this.#config, fallback);
-    const defaults = delayDefaultsFor(topic.configs);
+    const defaults = draft.image.rules.impliedConfigs(topic.configs);
     const implied = new Set([...defaults.map((each) => each.name), ...(topic.impliedConfigs ?? [])]);
     const own = [...topic.configs, ...defaults, ...minIsrConfigs(initialMinIsr)].map((config) =>
       configRecord(draft.image, topicId, config),
@@ -174,8 +164,7 @@ export class Topics {
       initialMinIsr,
     });
     const configs = [...own, ...protective];
-    checkDelayConfigs(configs);
-    checkStatusConfigs(configs);
+    draft.image.rules.checkConfigs(configs);
     checkTieringConfigs(draft.image, this.#config, configs);
     return {
       configs,
@@ -204,7 +193,7 @@ export class Topics {
     }
     if (restoreId === undefined && existing)
       throw new KafkaError('TOPIC_ALREADY_EXISTS', `the topic ${name} exists already`);
-    if (!topic.isMirrored) checkNotReserved(draft.image, name);
+    if (!topic.isMirrored) draft.image.rules.checkNewName(draft.image, name);
     const { configs, records } = this.#configsOf(draft, topic, topicId);
     const first: MetadataRecord =
       restoreId === undefined
@@ -212,12 +201,12 @@ export class Topics {
         : { type: 'StagedTopic', name, topicId, restoreId };
     checkTopicConfigs(this.#config.topicPolicy, draft.image, topicId, [first, ...records]);
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
-    if (hasDelayTargets(configs)) checkDelayPartitions(assignments.length);
-    if (hasJobTargets(configs)) checkStatusPartitions(assignments.length);
+    draft.image.rules.checkPartitions(configs, assignments.length);
     addLoad(budget.clusterLoad, assignments);
     draft.push(first, ...records);
     // A restore and a mirror bring their own offsets.
-    if (restoreId === undefined && !topic.isMirrored) draft.pushAll(skipUsedOffsets(draft.image, topicId));
+    if (restoreId === undefined && !topic.isMirrored)
+      draft.pushAll(draft.image.rules.afterNewTopic(draft.image, topicId));
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
     draft.note(
       { topic: name, topicId, partitions: assignments.length },
@@ -232,11 +221,10 @@ export class Topics {
     const { configs, records } = this.#configsOf(draft, topic, id);
     checkTopicConfigs(this.#config.topicPolicy, draft.image, id, records);
     const added = this.#assignmentsOf(draft.image, topic, budget, start).slice(partitions.length);
-    if (hasDelayTargets(configs)) checkDelayPartitions(partitions.length + added.length);
-    if (hasJobTargets(configs)) checkStatusPartitions(partitions.length + added.length);
+    draft.image.rules.checkPartitions(configs, partitions.length + added.length);
     draft.pushAll(records);
     applyTopicConfig(draft, existing);
-    if (added.length > 0) draft.pushAll(skipLostOffsets(draft.image, existing));
+    if (added.length > 0) draft.pushAll(draft.image.rules.beforeNewPartitions(draft.image, existing));
     draft.pushAll(
       added.map((replicas, p) => newPartitionRecord(draft.image, id, partitions.length + p, replicas)),
     );
@@ -253,7 +241,7 @@ export class Topics {
 
   #assignmentsOf(image: MetadataImage, topic: NewTopic, budget: Budget, start: number): number[][] {
     if (topic.assignments.length > 0) return this.#manualAssignments(image, topic, budget);
-    const defaultPartitions = hasDelayTargets(topic.configs) ? 1 : this.#config.defaultPartitions;
+    const defaultPartitions = image.rules.defaultPartitions(topic.configs) ?? this.#config.defaultPartitions;
     const count = topic.numPartitions === -1 ? defaultPartitions : topic.numPartitions;
     const replicationFactor = this.#replicationFactorOf(image, topic);
     if (count < 1)
@@ -365,8 +353,9 @@ export class Topics {
   ): void {
     const topic = draft.image.topicByName(requested.name);
     if (!topic) throw unknownTopic(requested.name);
-    if (topic.config.delay) checkDelayPartitions(requested.count);
-    if (topic.config.jobs) checkStatusPartitions(requested.count);
+    // A mirror suspends the effect of the configs that restrict the count.
+    const configs = topic.isMirrored ? [] : Array.from(topic.configs, ([name, value]) => ({ name, value }));
+    draft.image.rules.checkPartitions(configs, requested.count);
     const before = topic.partitions.length;
     const count = requested.count - before;
     if (count < 1)
@@ -401,7 +390,7 @@ export class Topics {
         allowsOffline: topic.isMirrored ?? false,
       });
     addLoad(budget.clusterLoad, added);
-    draft.pushAll(skipLostOffsets(draft.image, topic));
+    draft.pushAll(draft.image.rules.beforeNewPartitions(draft.image, topic));
     draft.pushAll(
       added.map((replicas, i) => newPartitionRecord(draft.image, topic.id, before + i, replicas)),
     );
@@ -443,7 +432,10 @@ function deleteOne(
   if (!topic && requested.name === null)
     throw new KafkaError('UNKNOWN_TOPIC_ID', `no topic has the id ${requested.topicId}`);
   if (!topic || !draft.image.topics.has(topic.id)) throw unknownTopic(requested.name ?? topic?.name ?? '');
-  draft.push(...retireOffsets(draft.image, [topic]), { type: 'RemoveTopic', topicId: topic.id });
+  draft.push(...draft.image.rules.beforeTopicRemoval(draft.image, topic), {
+    type: 'RemoveTopic',
+    topicId: topic.id,
+  });
   draft.note({ topic: topic.name, topicId: topic.id }, 'Deleted a topic');
 }
 

@@ -1,11 +1,11 @@
 /**
- * The part of the group coordinator that serves the state of share partitions: the leaders' writes and the admin
- * APIs. The decisions are pure functions in this directory. This shell responds once their records are committed.
+ * The part of the group coordinator that serves share groups: heartbeats, the leaders' writes and the admin APIs.
+ * The decisions are pure functions in this directory. This shell responds once their records are committed.
  */
 
 import type { Clock, Logger } from '../../../platform/ports.ts';
 import { jobTimeMs } from '../../../platform/time/job-time.ts';
-import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
@@ -13,20 +13,23 @@ import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share
 import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
 import type { ListOffsetsRequest, ListOffsetsResponse } from '../../../protocol/messages/list-offsets.ts';
 import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
+import { ShareGroupHeartbeat } from '../../../protocol/messages/share-group-heartbeat.ts';
 import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../metadata/image.ts';
+import type { GroupCoordinator, GroupHost } from '../coordinator.ts';
+import type { ClientInfo } from '../decision.ts';
 import type { GroupLog } from '../group-log.ts';
-import type { GroupLimits } from '../limits.ts';
 import { checkLevel } from '../validate.ts';
 import { describeShareGroup, describeShareOffsets, startedPartitions } from './describe.ts';
 import { Limiter } from './limiter.ts';
 import { alterShareOffsets, createSharePartitions, deleteShareOffsets } from './offsets.ts';
+import { ShareGroups } from './share-groups.ts';
 import { inEntries, StateWrites } from './state-writes.ts';
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
 
 /** Sends ListOffsets to a partition leader. Rejects if there is no response within the timeout. */
-export type ListOffsetsAt = (
+type ListOffsetsAt = (
   leaderId: number,
   request: ListOffsetsRequest,
   timeoutMs: number,
@@ -35,14 +38,9 @@ export type ListOffsetsAt = (
 interface ShareCoordinatorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly limits: GroupLimits;
-  readonly listOffsets: ListOffsetsAt | undefined;
-  /** Runs a handler in the group coordinator's current term, and turns a failure into the API's error response. */
-  handle<Request extends object, Response>(
-    api: Api<Request, Response>,
-    request: Request,
-    run: (term: { readonly log: GroupLog }) => Promise<Response>,
-  ): Promise<Response>;
+  readonly groups: GroupCoordinator;
+  /** Queries partition leaders. Without it, the lags of share groups are reported as unknown. */
+  readonly listOffsets?: ListOffsetsAt;
 }
 
 /** The lag of a partition is reported as unknown if its leader takes longer than this. */
@@ -54,14 +52,26 @@ const EARLIEST = -2;
 /** Unless this node is the active controller, every request fails with NOT_COORDINATOR. */
 export class ShareCoordinator {
   readonly #options: ShareCoordinatorOptions;
+  readonly #host: GroupHost<ShareGroups>;
 
   constructor(options: ShareCoordinatorOptions) {
     this.#options = options;
+    this.#host = options.groups.addKind((limits) => new ShareGroups(limits));
+  }
+
+  /** Handles ShareGroupHeartbeat. */
+  heartbeat(
+    request: RequestOf<typeof ShareGroupHeartbeat>,
+    client: ClientInfo,
+  ): Promise<ResponseOf<typeof ShareGroupHeartbeat>> {
+    return this.#host.heartbeat(ShareGroupHeartbeat, request, (image, now) =>
+      this.#host.sessions.heartbeat(image, request, client, now),
+    );
   }
 
   /** Handles WriteShareState. A request becomes one log entry unless it is very large. */
   readonly write: Handles<typeof WriteShareState> = (request) =>
-    this.#options
+    this.#host
       .handle(WriteShareState, request, ({ log }) => this.#write(log, request))
       .catch((error: unknown) => {
         if (!(error instanceof KafkaError)) throw error;
@@ -72,7 +82,8 @@ export class ShareCoordinator {
     log: GroupLog,
     request: RequestOf<typeof WriteShareState>,
   ): Promise<ResponseOf<typeof WriteShareState>> {
-    const { clock, limits } = this.#options;
+    const { clock } = this.#options;
+    const { limits } = this.#host;
     for (const { groupId, topicId } of request.creations ?? [])
       await log.append([groupId], createSharePartitions(log.image(), groupId, topicId, limits));
     let grants: Pick<ResponseOf<typeof WriteShareState>, 'owners' | 'permits'> = { permits: [] };
@@ -97,14 +108,14 @@ export class ShareCoordinator {
 
   /** Handles ShareGroupDescribe. */
   readonly describe: Handles<typeof ShareGroupDescribe> = (request) =>
-    this.#options.handle(ShareGroupDescribe, request, async ({ log }) => {
+    this.#host.handle(ShareGroupDescribe, request, async ({ log }) => {
       const image = await log.read();
       return { throttleTimeMs: 0, groups: request.groupIds.map((id) => describeShareGroup(image, id)) };
     });
 
   /** Handles DescribeShareGroupOffsets. The lags need the current offsets from the partition leaders (KIP-1226). */
   readonly describeOffsets: Handles<typeof DescribeShareGroupOffsets> = (request) =>
-    this.#options.handle(DescribeShareGroupOffsets, request, async ({ log }) => {
+    this.#host.handle(DescribeShareGroupOffsets, request, async ({ log }) => {
       const image = await log.read();
       const partitions = [...new Set(request.groups.flatMap((group) => startedPartitions(image, group)))];
       const [starts, ends] = await Promise.all([
@@ -123,7 +134,8 @@ export class ShareCoordinator {
     request: RequestOf<typeof AlterShareGroupOffsets>,
     owner: string | null,
   ): Promise<ResponseOf<typeof AlterShareGroupOffsets>> {
-    const { handle, limits, logger } = this.#options;
+    const { handle, limits } = this.#host;
+    const { logger } = this.#options;
     const { groupId } = request;
     return handle(AlterShareGroupOffsets, request, async ({ log }) => {
       checkLevel(log.image(), FEATURE_LEVEL.shareGroups);
@@ -136,7 +148,7 @@ export class ShareCoordinator {
 
   /** Handles DeleteShareGroupOffsets. */
   readonly deleteOffsets: Handles<typeof DeleteShareGroupOffsets> = (request) =>
-    this.#options.handle(DeleteShareGroupOffsets, request, async ({ log }) => {
+    this.#host.handle(DeleteShareGroupOffsets, request, async ({ log }) => {
       const { records, reply } = deleteShareOffsets(log.image(), request);
       await log.append([request.groupId], records);
       return reply;

@@ -9,8 +9,8 @@ import type {
 import type { ShareGroupDescribeResponse } from '../../../protocol/messages/share-group-describe.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
+import { gapsIn } from '../../metadata/lineage.ts';
 import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
-import { gapsIn } from '../../metadata/sections/topic-origins.ts';
 import { lagOf } from '../../metadata/share-ranges.ts';
 import { namedPartitions, stateOf } from '../describe.ts';
 

@@ -6,7 +6,6 @@
 import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import type { OwnerResult, OwnerWrite, PermitGrant } from '../../../protocol/messages/write-share-state.ts';
-import { configuredShareOf, withOwnerLimits } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import {
@@ -18,6 +17,7 @@ import {
   shareOf,
 } from '../../metadata/sections/queue-limiters.ts';
 import { slotsOf } from '../../metadata/sections/share-state.ts';
+import { configuredShareOf, withOwnerLimits } from '../../metadata/share-config.ts';
 
 /** The time that a leader gets to learn that a rate limit or its group was removed. */
 const STALE_IMAGE_RETRY_MS = 100;

@@ -4,6 +4,7 @@
  * response, and a dead or stuck member never leaves a partition without consumers.
  */
 
+import type { Sample } from '../../../platform/ports.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { LEASE_GRACE_MS } from '../../../protocol/messages/share-acknowledge.ts';
@@ -11,18 +12,20 @@ import type {
   ShareGroupHeartbeatRequest as Request,
   ShareGroupHeartbeatResponse as Response,
 } from '../../../protocol/messages/share-group-heartbeat.ts';
-import { shareConfigOf } from '../../metadata/group-settings.ts';
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { isForeignPriority } from '../../metadata/queue-topics.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { hasLeases } from '../../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../metadata/share-config.ts';
 import { REMOVALS_PER_TICK, type Removal } from '../consumer/consumer-groups.ts';
 import { type OrderedRequestKind, Sessions } from '../consumer/sessions.ts';
+import type { GroupSessions } from '../core.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
 import { checkMemberProtocol } from '../group-kinds.ts';
 import type { LimitError } from '../limit-errors.ts';
 import type { GroupLimits } from '../limits.ts';
-import { checkShareHeartbeat, groupIsFull, JOIN_EPOCH, LEAVE_EPOCH } from '../validate.ts';
+import { COORDINATOR_METRICS } from '../metrics.ts';
+import { checkHeartbeat, checkLevel, groupIsFull, JOIN_EPOCH, LEAVE_EPOCH } from '../validate.ts';
 import { admitShareGroup, exceededLimit, missingSharePartitions } from './offsets.ts';
 
 /** The name of Kafka's only share assignor, which tools display. */
@@ -34,7 +37,7 @@ interface HeartbeatDecision extends Decision<Response> {
 }
 
 /** Decides the heartbeats and timeouts of all share groups. Only the sessions are kept outside the image. */
-export class ShareGroups {
+export class ShareGroups implements GroupSessions {
   readonly #limits: GroupLimits;
   readonly #sessions: Sessions;
 
@@ -55,6 +58,7 @@ export class ShareGroups {
    */
   heartbeat(image: MetadataImage, request: Request, client: ClientInfo, now: Now): HeartbeatDecision {
     const { groupId, memberId, memberEpoch } = request;
+    checkLevel(image, FEATURE_LEVEL.shareGroups);
     checkShareHeartbeat(request, this.#limits);
     const group = image.groups.get(groupId);
     checkMemberProtocol(group, 'share');
@@ -112,6 +116,12 @@ export class ShareGroups {
       removals.push({ groupId, evictions, records: removalOf(group, memberIds, now) });
     }
     return removals;
+  }
+
+  sample(image: MetadataImage, sample: Sample): void {
+    const { limitUsage } = COORDINATOR_METRICS;
+    sample(limitUsage, image.sharePartitionCount / this.#limits.sharePartitionsMax, 'sharePartitionsMax');
+    sample(limitUsage, image.shareRangeCount / this.#limits.shareRangesMax, 'shareRangesMax');
   }
 
   /** Returns the member with its current subscription and assignment, and the records that store any change. */
@@ -255,4 +265,15 @@ function replyTo({ memberId, memberEpoch }: Request): Response {
     heartbeatIntervalMs: 0,
     assignment: null,
   };
+}
+
+/** Validates a ShareGroupHeartbeat request, whose fields are a subset of ConsumerGroupHeartbeat's. */
+function checkShareHeartbeat(request: Request, limits: GroupLimits): void {
+  if (request.memberEpoch === JOIN_EPOCH && !request.subscribedTopicNames?.length)
+    throw new KafkaError('INVALID_REQUEST', 'a join must name the subscribed topics');
+  // V8 creates a hidden class for each object that adds fields after a leading spread.
+  checkHeartbeat(
+    { instanceId: null, rebalanceTimeoutMs: -1, serverAssignor: null, topicPartitions: null, ...request },
+    limits,
+  );
 }

@@ -6,7 +6,6 @@ import type {
   WriteShareStateResponse,
 } from '../../../protocol/messages/write-share-state.ts';
 import { ARRAY_LENGTH_MAX } from '../../../protocol/schema.ts';
-import { shareConfigOf } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { isFrozen } from '../../metadata/sections/freezes.ts';
@@ -16,6 +15,7 @@ import {
   truncated,
   withPending,
 } from '../../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../../metadata/share-config.ts';
 import {
   advance,
   areAscending,

@@ -1,10 +1,11 @@
 /** What a source last told a standby, and how a later state differs from it. */
 
+import { EMPTY_IMAGE } from '../../../node/metadata.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { TakenCut } from '../../../protocol/messages/standby.ts';
 import { withoutIgnoredCompression } from '../../metadata/ignored-compression.ts';
-import { MetadataImage, type TopicImage } from '../../metadata/image.ts';
-import { lineageOf } from '../../metadata/sections/topic-origins.ts';
+import type { TopicImage } from '../../metadata/image.ts';
+import { lineageOf } from '../../metadata/lineage.ts';
 import { isNamed } from '../../metadata/sections/topics.ts';
 import { type Selection, type StandbyPatterns, selectionOf } from '../../metadata/standby-selection.ts';
 import { effectiveTopicConfigs } from '../../metadata/topic-config.ts';
@@ -23,7 +24,7 @@ export interface View {
 }
 
 const NONE = { include: [], exclude: [] };
-const NOTHING = selectionOf(MetadataImage.EMPTY, { topicPatterns: NONE, groupPatterns: NONE });
+const NOTHING = selectionOf(EMPTY_IMAGE, { topicPatterns: NONE, groupPatterns: NONE });
 
 export const EMPTY_VIEW: View = { listed: NOTHING, cut: NOTHING, positions: new Map(), problem: '' };
 

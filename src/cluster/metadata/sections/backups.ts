@@ -5,7 +5,6 @@ import { array, int64, string, struct, uuid } from '../../../protocol/schema.ts'
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
-import { type freezes, isFrozen } from './freezes.ts';
 
 const since = FEATURE_LEVEL.backups;
 
@@ -88,16 +87,10 @@ export const backups = section({
   },
 });
 
-/**
- * True while a running backup or a planned switch needs the topic's records, so that its log start offsets must not
- * advance.
- */
-export function isHeldForBackup(
-  state: typeof backups.empty & typeof freezes.empty,
-  topicId: string,
-): boolean {
+/** True while a running backup needs the topic's records, so that its log start offsets must not advance. */
+export function isHeldForBackup(state: typeof backups.empty, topicId: string): boolean {
   for (const { released } of state.backupHolds.values()) if (!released.has(topicId)) return true;
-  return isFrozen(state, topicId);
+  return false;
 }
 
 /** Returns the time from which the next backup will add records, or undefined if the cluster expects no backup. */

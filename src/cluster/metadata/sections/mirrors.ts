@@ -16,10 +16,6 @@ import { topics } from './topics.ts';
 
 const since = FEATURE_LEVEL.mirrors;
 
-/** These configs describe a cluster's replicas, disks and own checks, so the target of a mirror has its own. */
-export const CLUSTER_SPECIFIC_CONFIGS =
-  /^(min\.insync\.replicas|key\.partitioner|unclean\.leader\..*|flush(\..*)?|remote\..*|local\.retention\..*|.*\.throttled\.replicas)$/;
-
 const records = {
   Mirror: { id: 131, since, fields: struct(mirrorFields) },
   MirrorTopic: { id: 132, since, fields: struct(mirrorTopicFields) },

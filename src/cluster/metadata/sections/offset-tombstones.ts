@@ -2,7 +2,7 @@
  * The newest tombstones of `__consumer_offsets`, from which lag monitors learn of deleted groups and offsets. Like
  * commits, they get their log offsets when a record is applied, so every broker serves the same log.
  *
- * This section precedes the topics and the groups in `SECTIONS`, because it reads what they are about to delete.
+ * This section precedes the topics and the groups in `CORE_SECTIONS`, because it reads what they are about to delete.
  */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';

@@ -4,14 +4,11 @@
  */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import { topicOrigins as originList } from '../../../protocol/messages/topic-origins.ts';
-import { gapsOf, type OffsetGap } from '../../../protocol/recovery/offset-gaps.ts';
 import { int64, struct, uuid } from '../../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
-import type { mirrors } from './mirrors.ts';
 import { topics } from './topics.ts';
 
 const records = {
@@ -22,9 +19,7 @@ const records = {
   },
 };
 
-type Lineage = Omit<FieldsOf<typeof records, 'TopicOrigins'>, 'topicId'>;
-
-const NO_LINEAGE: Lineage = { restoredMs: 0, origins: [] };
+export type Lineage = Omit<FieldsOf<typeof records, 'TopicOrigins'>, 'topicId'>;
 
 export const topicOrigins = section({
   empty: {
@@ -45,21 +40,3 @@ export const topicOrigins = section({
     for (const [topicId, state] of inOrder(topicOrigins)) yield { type: 'TopicOrigins', topicId, ...state };
   },
 });
-
-/** Returns what a topic continues. A copy that is not promoted yet continues what its source does. */
-export function lineageOf(image: typeof topicOrigins.empty & typeof mirrors.empty, topicId: string): Lineage {
-  const copy = image.mirrorTopics.get(topicId);
-  if (copy && copy.state !== MIRROR_STATE.promoted) return copy.lineage;
-  return image.topicOrigins.get(topicId) ?? NO_LINEAGE;
-}
-
-/** Returns the offsets that a partition has skipped, or undefined if there are none. */
-export function gapsIn(
-  image: Parameters<typeof lineageOf>[0],
-  topicId: string,
-  partition: number,
-): OffsetGap[] | undefined {
-  const { origins } = lineageOf(image, topicId);
-  const gaps = origins.length > 0 ? gapsOf(origins, partition) : undefined;
-  return gaps?.length ? gaps : undefined;
-}

@@ -4,7 +4,7 @@
  */
 
 import { addTo } from '../../../client/grouping.ts';
-import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
+import { shareConfigOf } from '../../../cluster/metadata/share-config.ts';
 import { advance, finishedRange, isFinished, lagOf } from '../../../cluster/metadata/share-ranges.ts';
 import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
 import { DEAD_LETTER_HEADER } from '../../../protocol/queues/dead-letter-headers.ts';

@@ -4,7 +4,8 @@
  */
 
 import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { RESTORE_OFFSETS_MAX, RestoreRecords, type StagedTopic } from '../../../protocol/messages/restore.ts';
+import { RestoreRecords, type StagedTopic } from '../../../protocol/messages/restore.ts';
+import { RESTORE_OFFSETS_MAX } from '../../../protocol/recovery/offset-gaps.ts';
 import type { ReadableObjectStore } from '../../../storage/object-store/object-store.ts';
 import { bytesOf, type OffsetRange } from '../manifest.ts';
 import { BatchRewriter } from './batch-rewriter.ts';

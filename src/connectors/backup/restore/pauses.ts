@@ -1,7 +1,7 @@
 /** Configs come from the later backup or stay as they are, so a point in time does not undo a pause. */
 
-import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { shareConfigOf } from '../../../cluster/metadata/share-config.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import type { GroupPlan } from './group-plan.ts';

@@ -4,7 +4,6 @@
  */
 
 import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
-import { configuredShareOf, withOwnerLimits } from '../../../cluster/metadata/group-settings.ts';
 import { isQueue } from '../../../cluster/metadata/queue-topics.ts';
 import {
   areSameLimits,
@@ -16,6 +15,7 @@ import {
   shareOf,
 } from '../../../cluster/metadata/sections/queue-limiters.ts';
 import { slotsOf } from '../../../cluster/metadata/sections/share-state.ts';
+import { configuredShareOf, withOwnerLimits } from '../../../cluster/metadata/share-config.ts';
 import { type OwnerStateWrite, Permits } from '../../../cluster/metadata/share-grants.ts';
 import type { Deadlines } from '../../../platform/time/deadlines.ts';
 import { atMost } from '../../../platform/time/retry.ts';

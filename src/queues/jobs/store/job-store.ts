@@ -1,7 +1,7 @@
 /** All that one status topic holds, in one set of trees: the jobs of both kinds, and the commands of transactions. */
 
-import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
+import { configuredShareOf, shareConfigOf } from '../../../cluster/metadata/share-config.ts';
 import { jobTimeMs } from '../../../platform/time/job-time.ts';
 import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors/errors.ts';

@@ -14,14 +14,11 @@ import type { Clock, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import { Pause } from '../../../platform/time/pause.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { BURST_MS } from '../../../platform/time/token-bucket.ts';
-import type { AnyApi, RequestOf } from '../../../protocol/api.ts';
+import type { AnyApi } from '../../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import { rejectionFor } from '../../../protocol/errors/rejection.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../../protocol/messages/fetch.ts';
-import { callBytesOf, RunJobCalls } from '../../../protocol/messages/job-calls.ts';
 import { Produce, type ProduceRequest } from '../../../protocol/messages/produce.ts';
-import { ShareFetch, type ShareFetchRequest } from '../../../protocol/messages/share-fetch.ts';
-import { addedBytesOf, UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
 import { quotaUserOf } from '../../../security/principal.ts';
 import { loggable } from '../logging/loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
@@ -89,7 +86,8 @@ export class ClientThrottle {
       handler: (request, from) => {
         // A connection may still be paused after its quota is removed. Its new requests must then wait
         // too, or they would overtake its paused requests.
-        if (this.#pauseOf(api, from.caller) && !isPeer(from)) return this.#servePaused(route, request, from);
+        if (this.#pauseOf(route, from.caller) && !isPeer(from))
+          return this.#servePaused(route, request, from);
         return this.#isLimited(from) ? this.#serve(route, request, from) : handler(request, from);
       },
     };
@@ -135,15 +133,11 @@ export class ClientThrottle {
 
   async #servePaused(route: BrokerRoute, request: unknown, from: RequestContext): Promise<unknown> {
     const { api } = route;
-    // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
-    if (api.key === ShareFetch.key && ((request as ShareFetchRequest).acknowledgementNumber ?? 0) > 0)
-      return this.#serve(route, { ...(request as ShareFetchRequest), maxRecords: 0 }, from);
-    // So do the renewals of claims, which have no session.
-    if (api.key === RunJobCalls.key && (request as RequestOf<typeof RunJobCalls>).batches[0]?.session === '')
-      return this.#serve(route, request, from);
+    const urgent = route.quota?.urgentPartOf?.(request as never);
+    if (urgent) return this.#serve(route, urgent, from);
     const arrivedAtMs = this.#options.clock.monotonicMs();
     // Check again after each pause: an earlier waiting request may have exhausted the quota again.
-    for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
+    for (let pause = this.#pauseOf(route, from.caller); pause; pause = this.#pauseOf(route, from.caller))
       await pause;
     if (api.key === Produce.key && isAbandoned(request as ProduceRequest, from.caller)) return undefined;
     return this.#serve(route, request, { ...from, arrivedAtMs });
@@ -153,10 +147,8 @@ export class ClientThrottle {
   #serve(route: BrokerRoute, request: unknown, from: RequestContext): unknown {
     const { api } = route;
     if (api.key === Produce.key) return this.#produce(route, request as ProduceRequest, from);
-    if (api.key === UpdateJobs.key)
-      return this.#run(route, request, from, { producer_byte_rate: addedBytesOf(request as never) });
-    if (api.key === RunJobCalls.key)
-      return this.#run(route, request, from, { producer_byte_rate: callBytesOf(request as never) });
+    const bytes = route.quota?.writtenBytesOf?.(request as never);
+    if (bytes !== undefined) return this.#run(route, request, from, { producer_byte_rate: bytes });
     const { image, defaultPartitions } = this.#options;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
     if (!mutations) return this.#run(route, request, from);
@@ -186,22 +178,23 @@ export class ClientThrottle {
 
   /** Runs the handler, and then charges its time, its fetched bytes and `usage`. */
   #run(
-    { api, handler }: BrokerRoute,
+    route: BrokerRoute,
     request: unknown,
     from: RequestContext,
     usage?: Usage,
     throttleTimeMsMin = 0,
   ): unknown {
     const { clock } = this.#options;
+    const { api, handler } = route;
     const startMs = clock.monotonicMs();
-    const pending = isFetch(api)
+    const pending = isFetch(route)
       ? this.#fetch(api, handler, request as FetchRequest, from)
       : handler(request, this.#withTopicQuota(from));
     // Only the handler's synchronous time on the event loop is charged, not the time that it waits
     // afterwards.
     const busyMs = clock.monotonicMs() - startMs;
     return andThen(pending, (response) => {
-      const fetchedMs = isFetch(api) && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
+      const fetchedMs = isFetch(route) && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
       // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
       // unit.
       const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...usage });
@@ -250,7 +243,7 @@ export class ClientThrottle {
       const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
       return from.reserveResponse(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
     };
-    if (api.key === ShareFetch.key) return handler(request, { ...from, reserveResponse });
+    if (api.key !== Fetch.key) return handler(request, { ...from, reserveResponse });
     // Raise `maxBytes` to at least 1. With 0, the fetch would return its first batch even if the quota allows
     // no bytes.
     return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveResponse });
@@ -332,9 +325,9 @@ export class ClientThrottle {
    * connections, so only writes and fetches are paused and heartbeats continue. Kafka connections are
    * processed in order, so all of their requests are paused.
    */
-  #pauseOf(api: AnyApi, caller: Caller): Promise<void> | undefined {
+  #pauseOf(route: BrokerRoute, caller: Caller): Promise<void> | undefined {
     const isHeldBack =
-      caller.encoding === 'kafka' || api.key === Produce.key || api.key === RunJobCalls.key || isFetch(api);
+      caller.encoding === 'kafka' || route.api.key === Produce.key || route.quota?.isPausable || isFetch(route);
     return isHeldBack ? this.#paused.get(caller)?.over : undefined;
   }
 
@@ -349,7 +342,7 @@ export class ClientThrottle {
   }
 }
 
-const isFetch = ({ key }: AnyApi): boolean => key === Fetch.key || key === ShareFetch.key;
+const isFetch = ({ api, quota }: BrokerRoute): boolean => api.key === Fetch.key || quota?.isFetch === true;
 
 /**
  * True if a throttled request must be dropped. A client that disconnected without its response may already have

@@ -1,5 +1,5 @@
+import { isHeld } from '../../../cluster/metadata/frozen-changes.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
-import { isHeldForBackup } from '../../../cluster/metadata/sections/backups.ts';
 import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, type ErrorName } from '../../../protocol/errors/errors.ts';
 import { DeleteRecords, type DeleteRecordsRequest } from '../../../protocol/messages/delete-records.ts';
@@ -36,7 +36,7 @@ async function deleteFrom(
   if (topic.isMirrored || topic.config.isOnlyCompacted) return rejected('POLICY_VIOLATION');
   // Clients retry this error. A disk that is almost full takes precedence over the backup.
   if (
-    isHeldForBackup(context.image(), topic.id) &&
+    isHeld(context.image(), topic.id) &&
     !context.replicas.partition(topic.id, partitionIndex)?.log?.overridesHolds
   )
     return rejected('THROTTLING_QUOTA_EXCEEDED');

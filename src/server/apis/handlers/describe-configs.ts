@@ -1,7 +1,7 @@
 import { ALL_BROKERS, BROKER_CONFIGS } from '../../../cluster/metadata/broker-configs.ts';
 import { erasingConfigOf, isDelayOrStatusTopic } from '../../../cluster/metadata/erasing-config.ts';
 import { GROUP_CONFIGS } from '../../../cluster/metadata/group-config.ts';
-import { ownerValuesOf, valuesOfGroupConfig } from '../../../cluster/metadata/group-settings.ts';
+import { valuesOfGroupConfig } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
@@ -251,7 +251,10 @@ function listenerEntries({ config, image, nodeId }: BrokerContext): Entry[] {
 
 function groupEntries(image: MetadataImage, groupId: string): Entry[] {
   return Array.from(GROUP_CONFIGS.values(), ({ name, brokerConfig = name, default: fallback, type, doc }) => {
-    const set = [...valuesOfGroupConfig(image, groupId, name), ...ownerValuesOf(image, groupId, name)];
+    const set = [
+      ...valuesOfGroupConfig(image, groupId, name),
+      ...image.rules.groupConfigFallbacks(image, groupId, name),
+    ];
     return {
       name,
       value: set[0]?.value ?? fallback,

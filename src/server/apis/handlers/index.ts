@@ -1,28 +1,18 @@
 /**
- * Every API that a broker serves, except ApiVersions (served by the RPC server) and those of the quorum. An
- * API is served, and reported by `ApiVersions`, as soon as its handler is exported here.
+ * The APIs of the core, except ApiVersions (served by the RPC server), those of the quorum, and Produce, to which
+ * features add steps. An API is served, and reported by `ApiVersions`, as soon as its handler is exported here.
  */
 
 export { acceptRecordLoss } from './accept-record-loss.ts';
 export { addOffsetsToTxn } from './add-offsets-to-txn.ts';
 export { addPartitionsToTxn } from './add-partitions-to-txn.ts';
 export { alterReplicaLogDirs } from './alter-replica-log-dirs.ts';
-export {
-  beginBackup,
-  describeBackups,
-  endBackup,
-  listBackupOffsets,
-  readBackupMetadata,
-  readBackupRecords,
-  renewBackup,
-} from './backups.ts';
 export * from './console-sessions.ts';
 export { consumerGroupDescribe } from './consumer-group-describe.ts';
 export { consumerGroupHeartbeat } from './consumer-group-heartbeat.ts';
 export * from './controller-table.ts';
 export { alterRole, createAcls } from './create-acls.ts';
 export { createTopics } from './create-topics.ts';
-export { listDelayedRecords, promoteDelayedRecords } from './delayed-records.ts';
 export {
   createDelegationToken,
   describeDelegationToken,
@@ -40,53 +30,39 @@ export { describeConfigs } from './describe-configs.ts';
 export { describeGroups } from './describe-groups.ts';
 export { describeLogDirs } from './describe-log-dirs.ts';
 export { describeProducers } from './describe-producers.ts';
-export { describeQueueParts } from './describe-queue-parts.ts';
 export { describeQuorum } from './describe-quorum.ts';
 export { describeRedundancy } from './describe-redundancy.ts';
+export { describeTopicOrigins } from './describe-topic-origins.ts';
 export { describeTopicPartitions } from './describe-topic-partitions.ts';
 export { describeTransactions } from './describe-transactions.ts';
 export { describeUserScramCredentials } from './describe-user-scram-credentials.ts';
 export { endTxn } from './end-txn.ts';
 export { fetch } from './fetch.ts';
 export { findCoordinator } from './find-coordinator.ts';
-export * from './freeze.ts';
 export { heartbeat } from './heartbeat.ts';
 export { incrementalAlterConfigs } from './incremental-alter-configs.ts';
 export { initProducerId } from './init-producer-id.ts';
-export { queryJobs, runJobCalls } from './job-calls.ts';
 export { joinGroup } from './join-group.ts';
 export { leaveGroup } from './leave-group.ts';
 export { listConfigResources } from './list-config-resources.ts';
 export { listGroups } from './list-groups.ts';
 export { listOffsets } from './list-offsets.ts';
 export { listTransactions } from './list-transactions.ts';
-export { lookupKeys } from './lookup-keys.ts';
 export { metadata } from './metadata.ts';
-export * from './mirror.ts';
 export * from './missed-deletions.ts';
 export { offsetCommit } from './offset-commit.ts';
 export { offsetDelete } from './offset-delete.ts';
 export { offsetFetch } from './offset-fetch.ts';
 export { offsetForLeaderEpoch } from './offset-for-leader-epoch.ts';
 export { probeNode } from './probe-node.ts';
-export { produce } from './produce.ts';
 export { proxyConnection } from './proxy-connection.ts';
-export * from './queue-statistics.ts';
 export { readClock } from './read-clock.ts';
-export * from './restore.ts';
-export * from './rewind.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';
 export { saslHandshake } from './sasl-handshake.ts';
 export * from './sessions.ts';
-export { shareAcknowledge, shareFetch } from './share-fetch.ts';
-export * from './share-groups.ts';
-export * from './share-records.ts';
-export * from './standby.ts';
 export { streamsGroupDescribe } from './streams-group-describe.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
-export * from './subscribe.ts';
 export { syncGroup } from './sync-group.ts';
-export { describeJobs, listJobs, updateJobs } from './tracked-jobs.ts';
 export { txnOffsetCommit } from './txn-offset-commit.ts';
 export { updateFeatures } from './update-features.ts';
 export { writeTxnMarkers } from './write-txn-markers.ts';

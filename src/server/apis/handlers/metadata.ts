@@ -1,6 +1,5 @@
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../cluster/metadata/offsets-topic.ts';
-import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
 import { allTopics, resolveTopic, unknownTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import type { Denial } from '../../../protocol/access/denials.ts';
@@ -138,7 +137,7 @@ function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorN
     topicId: topic.id,
     isInternal: topic.id === OFFSETS_TOPIC_ID,
     partitions: topic.partitions.map((partition) => describePartition(view, partition, unreachable)),
-    queue: queueOf(view.image, topic) ?? '',
+    queue: view.image.rules.ownerOf(view.image, topic) ?? '',
   };
 }
 

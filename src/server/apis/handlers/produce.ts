@@ -6,7 +6,7 @@ import type { Complete } from '../../../protocol/schema.ts';
 import type { ProducedPartition } from '../../../storage/replication/partition-leader.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import {
-  admitAndAppend,
+  type Admit,
   isTransactionalBatch,
   type PartitionData,
   type Problem,
@@ -14,6 +14,7 @@ import {
 } from '../produce-admission.ts';
 import type { RequestContext } from '../request-context.ts';
 import { ScopedWrites } from '../scoped-writes.ts';
+import type { ServedApi } from '../serves.ts';
 import { serves } from '../serves.ts';
 
 type TopicResponse = ProduceResponse['responses'][number];
@@ -24,19 +25,21 @@ const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
  * Appends to partitions that this broker leads, and responds once the `acks` requirement is met.
  * `produce-admission.ts` lists the checks for each partition.
  */
-export const produce = serves(Produce, (context, request, from) => {
-  const problem = requestProblem(request);
-  if (problem?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
-    context.audit.denied(Produce.name, from, [
-      { operation: 'write', resourceType: 'transactionalId', resource: '' },
-    ]);
-  const loading = context.decompression.loadCodecs(request);
-  return loading
-    ? loading.then(() => appendAll(context, request, from, problem))
-    : appendAll(context, request, from, problem);
-});
+export const produceWith = (admit: Admit): ServedApi =>
+  serves(Produce, (context, request, from) => {
+    const problem = requestProblem(request);
+    if (problem?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+      context.audit.denied(Produce.name, from, [
+        { operation: 'write', resourceType: 'transactionalId', resource: '' },
+      ]);
+    const loading = context.decompression.loadCodecs(request);
+    return loading
+      ? loading.then(() => appendAll(admit, context, request, from, problem))
+      : appendAll(admit, context, request, from, problem);
+  });
 
 function appendAll(
+  admit: Admit,
   context: BrokerContext,
   request: Complete<ProduceRequest>,
   from: RequestContext,
@@ -50,7 +53,7 @@ function appendAll(
     const found = resolveTopic(context.image(), topicId, name);
     const topic: TopicWrite = { context, request, from, problem, scopedWrites, name, topicId, found };
     topics.push(topic);
-    for (const data of partitionData) outcomes.push(admitAndAppend(topic, data, decompressor));
+    for (const data of partitionData) outcomes.push(admit(topic, data, decompressor));
   }
   const respond = (results: ProducedPartition[]) => responseOf(context, request, from, topics, results);
   const [first] = outcomes;

@@ -9,7 +9,6 @@ import {
   RestoreRecords,
   RestoreState,
 } from '../../../protocol/messages/restore.ts';
-import { DescribeTopicOrigins } from '../../../protocol/messages/topic-origins.ts';
 import { forwardedToController } from '../forward.ts';
 import { serves } from '../serves.ts';
 
@@ -17,20 +16,6 @@ export const beginRestore = forwardedToController(BeginRestore);
 export const restoreState = forwardedToController(RestoreState);
 export const endRestore = forwardedToController(EndRestore);
 export const describeRestores = forwardedToController(DescribeRestores);
-
-export const describeTopicOrigins = serves(DescribeTopicOrigins, ({ image }, { topic, topicId }) => {
-  // A broker that knows the topic by its name has applied its origins, which precede its publication.
-  if (image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
-  const { restoredMs = 0, origins = [] } = image().topicOrigins.get(topicId) ?? {};
-  return {
-    restoredMs,
-    origins: origins.map((origin) => ({
-      ...origin,
-      endOffsets: [...origin.endOffsets],
-      resumeOffsets: [...(origin.resumeOffsets ?? [])],
-    })),
-  };
-});
 
 export const restoreRecords = serves(RestoreRecords, async ({ image, replicas }, request) => {
   const { topicId, partition, records, startOffset, timeoutMs } = request;

@@ -3,7 +3,6 @@
 import { remoteLogIn, rewindOffsetIn } from '../../../cluster/metadata/sections/remote-logs.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
-import { RESTORE_OFFSETS_MAX } from '../../../protocol/messages/restore.ts';
 import {
   DescribeRewind,
   ReverseMirror,
@@ -12,7 +11,7 @@ import {
   SkipOffsets,
 } from '../../../protocol/messages/rewind.ts';
 import { mirroredProducerId } from '../../../protocol/records/producer-id-ranges.ts';
-import { resumeOffsetAfter } from '../../../protocol/recovery/offset-gaps.ts';
+import { RESTORE_OFFSETS_MAX, resumeOffsetAfter } from '../../../protocol/recovery/offset-gaps.ts';
 import { skippingBatches } from '../../../storage/replication/restored-records.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import type { BrokerContext } from '../context.ts';

@@ -4,9 +4,9 @@ import { serves } from '../serves.ts';
 
 export const saslAuthenticate = serves(
   SaslAuthenticate,
-  async ({ authenticator, subscribers }, { authBytes }, from) => {
+  async ({ authenticator, onAuthenticated }, { authBytes }, from) => {
     const { response, sessionLifetimeMs } = await authenticator.next(from, authBytes);
-    subscribers.onAuthenticated(from);
+    onAuthenticated(from);
     return { errorCode: ERROR_CODE.NONE, errorMessage: null, authBytes: response, sessionLifetimeMs };
   },
 );

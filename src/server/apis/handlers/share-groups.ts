@@ -25,7 +25,7 @@ import { checkExact } from '../validation/exact-integers.ts';
 export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, async (context, request, from) => {
   watchMember(context, request, from);
   const response = await afterPoolCheck(context, request, 'heartbeat', from, () =>
-    context.coordinator.shareHeartbeat(request, clientOf(context, from)),
+    context.shareCoordinator.heartbeat(request, clientOf(context, from)),
   );
   const limit = workerLimitIn(response.errorMessage ?? `limits.${request.exceededLimit}`);
   if (limit) context.shares.rejectedWorkers.add(request.groupId, limit);
@@ -46,7 +46,7 @@ function mayClaim(context: BrokerContext, queue: string, from: RequestContext): 
 }
 
 export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, request, from) => {
-  const response = await context.coordinator.shares.describe(request);
+  const response = await context.shareCoordinator.describe(request);
   const groups = response.groups.flatMap((group) => {
     const topics = () => group.members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames);
     if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics))
@@ -59,19 +59,19 @@ export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, req
 });
 
 export const describeShareGroupOffsets = serves(DescribeShareGroupOffsets, (context, request) =>
-  context.coordinator.shares.describeOffsets(request),
+  context.shareCoordinator.describeOffsets(request),
 );
 
 export const alterShareGroupOffsets = serves(AlterShareGroupOffsets, (context, request, from) => {
   for (const { startOffset } of request.topics.flatMap(({ partitions }) => partitions))
     checkExact(startOffset, 'the start offset', 'OFFSET_OUT_OF_RANGE');
-  return context.coordinator.shares.alterOffsets(request, ownerOf(context, from));
+  return context.shareCoordinator.alterOffsets(request, ownerOf(context, from));
 });
 
 export const deleteShareGroupOffsets = serves(DeleteShareGroupOffsets, (context, request) =>
-  context.coordinator.shares.deleteOffsets(request),
+  context.shareCoordinator.deleteOffsets(request),
 );
 
 export const writeShareState = serves(WriteShareState, (context, request) =>
-  context.coordinator.shares.write(request),
+  context.shareCoordinator.write(request),
 );

@@ -6,38 +6,16 @@ import type { AnyApi } from '../../../protocol/api.ts';
 import { codeOf } from '../../../protocol/errors/errors.ts';
 import type { Fields } from '../../../security/admission.ts';
 import type { BrokerContext } from '../context.ts';
-import type { RequestContext } from '../request-context.ts';
-import type { ServedApi } from '../serves.ts';
+import type { Auditor, ServedApi } from '../serves.ts';
 import { administrativeRuleOf, changesIn, outcomeOf } from './administrative-changes.ts';
 import type { Action } from './audit.ts';
-import { JOB_APIS } from './job-changes.ts';
 
 type Handler = ServedApi['handler'];
-
-export interface Auditor {
-  readonly event: 'changed' | 'accessed';
-  /** True if each change gets a line, so that a caller with too many has to wait. */
-  readonly logsEach?: boolean;
-  /** Selects the requests that are audited. It runs on hot paths. */
-  readonly concerns?: ((request: never) => boolean) | undefined;
-  /** If the handler has thrown, `response` has only an `errorCode`. */
-  report(context: BrokerContext, request: Fields, response: Fields, from: RequestContext): void;
-}
 
 /** Returns undefined if no request of the API is audited here. Produce reports its own in `produce-admission.ts`. */
 export function auditorOf(api: AnyApi): Auditor | undefined {
   const { name } = api;
   const { action, manages, isStep, isSensitive, isOneChange } = apiActionOf(api);
-  const jobs = JOB_APIS[name];
-  if (jobs)
-    return {
-      event: 'changed',
-      concerns: jobs.manages,
-      report({ audit }, request, response, from) {
-        for (const change of jobs.changesIn(request as never, response as never))
-          audit.changedData(name, from, change);
-      },
-    };
   if (isStep || isSensitive)
     return {
       event: 'accessed',
@@ -66,8 +44,8 @@ export function auditorOf(api: AnyApi): Auditor | undefined {
 }
 
 /** Adds the requests of an API to the audit log, on the node that the client is connected to. */
-export function audited(api: AnyApi, handler: Handler): Handler {
-  const auditor = auditorOf(api);
+export function audited(served: ServedApi, handler: Handler): Handler {
+  const auditor = served.auditor ?? auditorOf(served.api);
   if (!auditor) return handler;
   const { logsEach, concerns, report } = auditor;
   const reporting: Handler = async (context, request, from) => {

@@ -1,7 +1,7 @@
 /** Audits the users and ACLs in the cuts of a standby. The rest of a cut is only a step. */
 
 import { ACL_PREFIX, USER_PREFIX } from '../../../cluster/metadata/followed-items.ts';
-import { decodeRecords } from '../../../cluster/metadata/records.ts';
+import { METADATA_FORMAT } from '../../../node/metadata.ts';
 import { CLUSTER_NAME } from '../../../protocol/access/access.ts';
 import { isEqual } from '../../../protocol/access/scram.ts';
 import { codeOf } from '../../../protocol/errors/errors.ts';
@@ -46,7 +46,7 @@ export async function auditingAccessItems<Response>(
 }
 
 function detailOf({ key, data }: CutItem): object {
-  const [record] = data ? decodeRecords(data) : [];
+  const [record] = data ? METADATA_FORMAT.decode(data) : [];
   if (record?.type === 'ScramCredential') return { user: record.user, mechanism: record.mechanism };
   return record?.type === 'AccessControlEntry' ? record : { item: key, isRemoved: !data };
 }

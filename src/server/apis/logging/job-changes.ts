@@ -1,8 +1,7 @@
 /** Finds the calls that manage jobs: in the requests of both job APIs, and in the records that clients produce. */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../../../protocol/access/actions.ts';
-import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { readUtf8 } from '../../../protocol/bytes/utf8.ts';
 import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
 import {
@@ -18,6 +17,11 @@ import {
   UpdateJobs,
 } from '../../../protocol/messages/update-jobs.ts';
 import { DELAY_HEADER, SCHEDULE_PREFIX } from '../../../protocol/queues/delay-headers.ts';
+import {
+  JOB_COMMAND_NAMES,
+  jobCallActionOf,
+  jobCommandActionOf,
+} from '../../../protocol/queues/job-actions.ts';
 import type { NewJob } from '../../../protocol/queues/job-calls.ts';
 import { COMMAND_KEY_PREFIX, decodeCommand } from '../../../protocol/queues/job-tracking.ts';
 import { readBatchHeader } from '../../../protocol/records/record-batch.ts';
@@ -25,6 +29,7 @@ import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import type { Complete } from '../../../protocol/schema.ts';
 import { SCHEMAS_TOPIC } from '../../../protocol/topics/internal-topics.ts';
 import { parseJson } from '../../../queues/jobs/job-format.ts';
+import type { Auditor } from '../serves.ts';
 import { outcomeOf } from './administrative-changes.ts';
 import type { DataChange } from './audit.ts';
 
@@ -141,6 +146,19 @@ export const JOB_APIS: Readonly<Record<string, JobApi>> = {
     },
   },
 };
+
+/** Returns the auditor of one of the `JOB_APIS`. */
+export function jobAuditorOf({ name }: AnyApi): Auditor {
+  const { manages, changesIn } = JOB_APIS[name] as JobApi;
+  return {
+    event: 'changed',
+    concerns: manages,
+    report({ audit }, request, response, from) {
+      for (const change of changesIn(request as never, response as never))
+        audit.changedData(name, from, change);
+    },
+  };
+}
 
 const argumentsOf = ({ args }: EncodedCall): object =>
   Object.fromEntries(

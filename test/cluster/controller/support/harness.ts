@@ -2,12 +2,10 @@
 
 import type { ControllerConfig } from '../../../../src/cluster/controller/config.ts';
 import { Controller } from '../../../../src/cluster/controller/controller.ts';
-import { MetadataImage, type PartitionImage } from '../../../../src/cluster/metadata/image.ts';
-import {
-  decodeRecords,
-  encodeRecords,
-  type MetadataRecord,
-} from '../../../../src/cluster/metadata/records.ts';
+import type { PartitionImage } from '../../../../src/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { FEATURES } from '../../../../src/node/features.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import type { Clock, Logger, Random, Timers } from '../../../../src/platform/ports.ts';
 import type { Api } from '../../../../src/protocol/api.ts';
 import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
@@ -119,7 +117,7 @@ export class Harness {
   /** The log entries. The first `committed` are committed, and the rest may be lost in a failover. */
   log: Uint8Array[] = [];
   committed = 0;
-  image = MetadataImage.EMPTY;
+  image = EMPTY_IMAGE;
   /** If true, `call` commits the appended entries immediately. */
   autoCommit = true;
   epoch = 0;
@@ -139,6 +137,7 @@ export class Harness {
 
   constructor(config: Partial<ControllerConfig> = {}, seed = 1) {
     this.shell = new Controller({
+      features: FEATURES.flatMap(({ controller }) => controller ?? []),
       propose: (payload) => {
         if (this.appendError) throw this.appendError;
         if (!this.leading) throw new Error('not the leader');
@@ -176,7 +175,7 @@ export class Harness {
     while (count-- > 0 && this.committed < this.log.length) {
       const payload = this.log[this.committed++] as Uint8Array;
       const before = this.image;
-      this.image = before.apply(decodeRecords(payload), this.committed);
+      this.image = before.apply(METADATA_FORMAT.decode(payload), this.committed);
       checkInvariants(before, this.image, this.uncleanAllowed);
       this.shell.onApplied(this.image);
     }
@@ -343,7 +342,7 @@ export class Harness {
 
   /** Appends and commits records without going through the controller. */
   inject(...records: MetadataRecord[]): void {
-    this.log.push(encodeRecords(records, this.image.featureLevel));
+    this.log.push(METADATA_FORMAT.encode(records, this.image.featureLevel));
     this.commit();
   }
 }

@@ -121,11 +121,11 @@ test('a consumer group follows its group configs, and does not become a share gr
 });
 
 test('offsets and the group can be changed only while it is empty', async () => {
-  const { beat, reset, coordinator } = await shareWorld();
+  const { beat, reset, coordinator, shares } = await shareWorld();
   await beat('a', 0, ['t']);
   const responses = [
     await reset(0),
-    await coordinator.shares.deleteOffsets({ groupId: 'g', topics: [{ topicName: 't' }] }),
+    await shares.deleteOffsets({ groupId: 'g', topics: [{ topicName: 't' }] }),
     ...(await coordinator.deleteGroups({ groupsNames: ['g'] })).results,
   ];
   expect(responses.map(({ errorCode }) => errorCode)).toEqual(new Array(3).fill(ERROR_CODE.NON_EMPTY_GROUP));

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { encodeRecords } from '../../../../src/cluster/metadata/records.ts';
 import { recordLocksOf } from '../../../../src/cluster/metadata/sections/share-state.ts';
 import { finishedRange, RANGE_STATE } from '../../../../src/cluster/metadata/share-ranges.ts';
+import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
 import { topicRecords } from '../support/fakes.ts';
@@ -28,12 +28,14 @@ beforeEach(async () => {
 afterEach(() => world.expectReplicable());
 
 test('a request is one small entry, whatever the size of the stored state', async () => {
-  const { write, writeOf, coordinator, log, state } = world;
+  const { write, writeOf, shares, log, state } = world;
   await write({ ranges: Array.from({ length: 200 }, (_, i) => failed(2 * i)) });
   const entries = log.proposals.length;
   const partitions = [0, 1].map((partition) => writeOf({ partition, ranges: [finished(400, 90_000)] }));
-  expect((await coordinator.shares.write({ partitions })).index).toBe(entries + 1);
-  expect(encodeRecords(log.proposals.slice(entries).flat(), PROTOCOL_VERSION).length).toBeLessThan(128);
+  expect((await shares.write({ partitions })).index).toBe(entries + 1);
+  expect(METADATA_FORMAT.encode(log.proposals.slice(entries).flat(), PROTOCOL_VERSION).length).toBeLessThan(
+    128,
+  );
   expect(state()?.ranges).toHaveLength(201);
   expect([202, 201].map((max) => recordLocksOf(log.committed, { recordLocksMax: 2000 }, max))).toEqual([
     2000, 100,
@@ -41,23 +43,23 @@ test('a request is one small entry, whatever the size of the stored state', asyn
 });
 
 test('long error texts cannot exceed the size of a log entry', async () => {
-  const { writeOf, coordinator, log, state } = world;
+  const { writeOf, shares, log, state } = world;
   const error = `${'€'.repeat(1023)}😀${'€'.repeat(3000)}`;
   const ranges = Array.from({ length: 512 }, (_, i) => ({
     ...failed(2 * i),
     state: RANGE_STATE.archiving,
     error,
   }));
-  await coordinator.shares.write({ partitions: [0, 1].map((partition) => writeOf({ partition, ranges })) });
+  await shares.write({ partitions: [0, 1].map((partition) => writeOf({ partition, ranges })) });
   for (const records of log.proposals)
-    expect(encodeRecords(records, PROTOCOL_VERSION).length).toBeLessThan(2 << 20);
+    expect(METADATA_FORMAT.encode(records, PROTOCOL_VERSION).length).toBeLessThan(2 << 20);
   expect(state(1)?.ranges[0]?.error).toBe('€'.repeat(1023));
 });
 
 test('a write is not confirmed if the coordinator loses its leadership before the commit', async () => {
-  const { log, coordinator, writeOf } = world;
+  const { log, shares, writeOf } = world;
   log.auto = false;
-  const response = coordinator.shares.write({ partitions: [writeOf({ startOffset: 9 })] });
+  const response = shares.write({ partitions: [writeOf({ startOffset: 9 })] });
   log.lose(1);
   expect((await response).errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
 });
@@ -75,10 +77,7 @@ test('a delayed write and a former leader are fenced', async () => {
 
 test.each<[string, () => Promise<unknown>]>([
   ['an offset reset', () => world.reset(-1)],
-  [
-    'deleting the offsets',
-    () => world.coordinator.shares.deleteOffsets({ groupId: 'g', topics: [{ topicName: 't' }] }),
-  ],
+  ['deleting the offsets', () => world.shares.deleteOffsets({ groupId: 'g', topics: [{ topicName: 't' }] })],
   ['deleting the group', () => world.coordinator.deleteGroups({ groupsNames: ['g'] })],
 ])('%s fences a write in flight, even after a member has joined again', async (_, act) => {
   const { write, writeOf, beat, state } = world;
@@ -106,11 +105,11 @@ test('malformed ranges are rejected', async () => {
 });
 
 test('a rate limit holds across leaders and coordinators', async () => {
-  const { coordinator, configure, time } = world;
+  const { coordinator, shares, configure, time } = world;
   await configure('share.rate.limit.records', '10');
   const ask = async (...counts: number[]) =>
     (
-      await coordinator.shares.write({
+      await shares.write({
         partitions: [],
         permits: counts.map((count) => ({ groupId: 'g', count })),
       })
@@ -137,11 +136,11 @@ describe('an acknowledgement in a transaction', () => {
       ?.transactionErrorCodes[0];
 
   test('finishes the records of several groups in the entry that commits', async () => {
-    const { beat, writeOf, coordinator, state, log } = world;
+    const { beat, writeOf, shares, state, log } = world;
     await beat('a', 0, ['t'], { groupId: 'h' });
     const producer = await producerOf('x');
     const transactions = [{ ...producer, ranges: [span(0, 2)] }];
-    await coordinator.shares.write({
+    await shares.write({
       partitions: ['g', 'h'].map((groupId) => writeOf({ groupId, transactions })),
     });
     expect(state()).toMatchObject({ startOffset: 0, pending: [span(0, 2)] });

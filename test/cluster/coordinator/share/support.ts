@@ -1,11 +1,12 @@
 import { expect } from 'vitest';
 import { GroupCoordinator } from '../../../../src/cluster/coordinator/coordinator.ts';
 import type { GroupLimits } from '../../../../src/cluster/coordinator/limits.ts';
+import { ShareCoordinator } from '../../../../src/cluster/coordinator/share/coordinator.ts';
 import { TransactionCoordinator } from '../../../../src/cluster/coordinator/transactions/coordinator.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../../../../src/cluster/metadata/records.ts';
+import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../../../src/cluster/metadata/sections/share-state.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/cluster/metadata/snapshot.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import type { WriteShareStateRequest } from '../../../../src/protocol/messages/write-share-state.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../support/fakes.ts';
@@ -21,6 +22,7 @@ export async function shareWorld(limits: Partial<GroupLimits> = {}) {
   const [log, time, logger] = [new FakeLog(), new FakeTime(), new FakeLogger()];
   const ports = { log, clock: time, timers: time, random: fakeRandom, logger };
   const coordinator = new GroupCoordinator({ ...ports, limits });
+  const shares = new ShareCoordinator({ ...ports, groups: coordinator });
   const transactions = new TransactionCoordinator({
     ...ports,
     groups: coordinator,
@@ -35,11 +37,7 @@ export async function shareWorld(limits: Partial<GroupLimits> = {}) {
     memberEpoch: number,
     subscribedTopicNames: string[] | null = null,
     { groupId = 'g', client = KAFKA_CLIENT } = {},
-  ) =>
-    coordinator.shareHeartbeat(
-      { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames },
-      client,
-    );
+  ) => shares.heartbeat({ groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames }, client);
   const state = (partition = 0, groupId = 'g') => sharePartitionOf(log.committed, groupId, TOPIC, partition);
   let sequence = 0;
   const writeOf = (fields: Partial<Write> = {}): Write => ({
@@ -54,11 +52,11 @@ export async function shareWorld(limits: Partial<GroupLimits> = {}) {
     ...fields,
   });
   const write = async (fields: Partial<Write>) =>
-    (await coordinator.shares.write({ partitions: [writeOf(fields)] })).partitions[0];
+    (await shares.write({ partitions: [writeOf(fields)] })).partitions[0];
   const configure = (name: string, value: string) =>
     log.propose([{ type: 'GroupConfig', groupId: 'g', name, value }]);
   const reset = (startOffset: number) =>
-    coordinator.shares.alterOffsets(
+    shares.alterOffsets(
       { groupId: 'g', topics: [{ topicName: 't', partitions: [{ partitionIndex: 0, startOffset }] }] },
       null,
     );
@@ -68,10 +66,17 @@ export async function shareWorld(limits: Partial<GroupLimits> = {}) {
     const { committed, proposals } = log;
     const replayed = proposals.reduce(
       (image, records) =>
-        image.apply(decodeRecords(encodeRecords(records, PROTOCOL_VERSION)), image.index + 1),
-      MetadataImage.EMPTY,
+        image.apply(
+          METADATA_FORMAT.decode(METADATA_FORMAT.encode(records, PROTOCOL_VERSION)),
+          image.index + 1,
+        ),
+      EMPTY_IMAGE,
     );
-    const loaded = decodeSnapshot(Buffer.concat([...encodeSnapshot(committed)]), committed.index);
+    const loaded = decodeSnapshot(
+      Buffer.concat([...encodeSnapshot(committed)]),
+      committed.index,
+      EMPTY_IMAGE,
+    );
     const partsOf = (image: MetadataImage) => [
       [image.shareStates, image.shareRateIntervals, image.groupConfigs, image.groups].map((map) =>
         map.toJS(),
@@ -86,6 +91,7 @@ export async function shareWorld(limits: Partial<GroupLimits> = {}) {
     time,
     logger,
     coordinator,
+    shares,
     transactions,
     beat,
     state,

@@ -2,8 +2,8 @@ import { beforeEach, expect } from 'vitest';
 import type { Eviction } from '../../../../src/cluster/coordinator/consumer/consumer-groups.ts';
 import { GroupCoordinatorCore } from '../../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../../src/cluster/coordinator/limits.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import type { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -35,7 +35,7 @@ export const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({
 /** Creates a new group coordinator core and a four-partition topic before each test. */
 export function coreWorld() {
   const world = {
-    image: MetadataImage.EMPTY,
+    image: EMPTY_IMAGE,
     core: new GroupCoordinatorCore(GROUP_LIMITS),
     nowMs: 0,
     now,
@@ -48,7 +48,7 @@ export function coreWorld() {
 
   beforeEach(() => {
     world.nowMs = 1_000;
-    world.image = MetadataImage.EMPTY;
+    world.image = EMPTY_IMAGE;
     world.core = new GroupCoordinatorCore(GROUP_LIMITS);
     world.core.reset(world.image, now());
     apply([{ type: 'Topic', name: 't', topicId: TOPIC }]);

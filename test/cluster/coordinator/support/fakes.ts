@@ -2,8 +2,9 @@
 
 import type { MetadataLog } from '../../../../src/cluster/coordinator/group-log.ts';
 import type { LiveGroups } from '../../../../src/cluster/coordinator/subscriptions.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import type { Clock, Logger, Random, Timer, Timers } from '../../../../src/platform/ports.ts';
 import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
 
@@ -72,8 +73,8 @@ interface Entry {
 }
 
 export class FakeLog implements MetadataLog {
-  committed = MetadataImage.EMPTY;
-  speculative = MetadataImage.EMPTY;
+  committed = EMPTY_IMAGE;
+  speculative = EMPTY_IMAGE;
   readonly proposals: (readonly MetadataRecord[])[] = [];
   /** True if a newer leader exists that this node does not know of. */
   isReplaced = false;

@@ -17,8 +17,9 @@ import { IdleIds } from '../../../../src/cluster/coordinator/transactions/idle-i
 import { TRANSACTION_LIMITS } from '../../../../src/cluster/coordinator/transactions/limits.ts';
 import { initProducer } from '../../../../src/cluster/coordinator/transactions/producers.ts';
 import type { Producer } from '../../../../src/cluster/coordinator/transactions/transaction.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ERROR_CODE, type ErrorName } from '../../../../src/protocol/errors/errors.ts';
 import { topicRecords } from '../support/fakes.ts';
 
@@ -32,7 +33,7 @@ let nowMs: number;
 
 beforeEach(() => {
   nowMs = 1_000;
-  image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 3), 1);
+  image = EMPTY_IMAGE.apply(topicRecords('t', TOPIC, 3), 1);
 });
 
 function apply<Reply>({ records, reply }: { records: readonly MetadataRecord[]; reply: Reply }): Reply {

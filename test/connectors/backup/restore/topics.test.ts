@@ -1,4 +1,5 @@
 /** Restores of single topics into a running cluster, and restores that are interrupted. */
+
 import { expect, test } from 'vitest';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/cluster/metadata/snapshot.ts';
 import { segmentsOf } from '../../../../src/connectors/backup/manifest.ts';
@@ -7,6 +8,7 @@ import {
   listRestores,
   runRestore,
 } from '../../../../src/connectors/backup/restore/restore.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
 import { Metadata } from '../../../../src/protocol/messages/metadata.ts';
 import {
@@ -128,7 +130,7 @@ test('a corrupt object is named, nothing becomes visible, and the restore resume
     await expect(plan({ ...COPY, untilMs: 1, allowGaps: true })).rejects.toThrow(
       'another restore of copy is unfinished',
     );
-    const reloaded = decodeSnapshot(Buffer.concat([...encodeSnapshot(image())]), 1);
+    const reloaded = decodeSnapshot(Buffer.concat([...encodeSnapshot(image())]), 1, EMPTY_IMAGE);
     for (const part of ['topics', 'topicIds', 'stagedTopicIds'] as const)
       expect(reloaded[part].toJS()).toEqual(image()[part].toJS());
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ClientQuotaLimiter } from '../../../../src/server/apis/client-quotas/limiter.ts';
 
 type Names = { readonly user?: string | null; readonly client?: string | null };
@@ -16,7 +16,7 @@ function quotas(...given: readonly (readonly [Names, number])[]) {
     value,
     isRemoved: false,
   }));
-  return MetadataImage.EMPTY.apply(records, 1).clientQuotas;
+  return EMPTY_IMAGE.apply(records, 1).clientQuotas;
 }
 
 test('the most specific quota applies, and a user takes precedence over a client id', () => {

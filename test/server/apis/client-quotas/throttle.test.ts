@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
 import * as scopes from '../../../../src/cluster/metadata/client-quotas.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import type { AnyApi } from '../../../../src/protocol/api.ts';
 import { Fetch } from '../../../../src/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../../../src/protocol/messages/list-offsets.ts';
@@ -19,7 +19,7 @@ const RESPONSE = { responses: [] };
 function connection() {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers } = world.node('n').platform;
-  let image = MetadataImage.EMPTY;
+  let image = EMPTY_IMAGE;
   const throttle = new ClientThrottle({
     clock,
     timers,

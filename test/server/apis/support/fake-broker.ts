@@ -2,10 +2,12 @@
 
 import { expect } from 'vitest';
 import { GroupCoordinator } from '../../../../src/cluster/coordinator/coordinator.ts';
+import { ShareCoordinator } from '../../../../src/cluster/coordinator/share/coordinator.ts';
 import { TransactionCoordinator } from '../../../../src/cluster/coordinator/transactions/coordinator.ts';
-import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { LogLevels } from '../../../../src/platform/logging/log-levels.ts';
 import type { DiskSpace } from '../../../../src/platform/ports.ts';
 import { Slabs } from '../../../../src/platform/slabs.ts';
@@ -44,6 +46,7 @@ import {
   fakeRandom,
   topicRecords,
 } from '../../../cluster/coordinator/support/fakes.ts';
+import { SERVED_APIS } from '../../../support/served-apis.ts';
 
 /** A producer id with an open transaction in every partition. */
 export const KNOWN_PRODUCER = 7;
@@ -114,7 +117,7 @@ export const OPEN_ACCESS = {
 
 /** Resets to two live brokers, a fenced one, two topics and a local controller that accepts every request. */
 export function resetWorld(): void {
-  world.image = MetadataImage.EMPTY.apply(
+  world.image = EMPTY_IMAGE.apply(
     [
       ...broker(1, false),
       ...broker(2, false),
@@ -222,8 +225,9 @@ export function resetWorld(): void {
       stats: () => undefined,
       promote: async () => false,
     },
+    onAuthenticated: () => {},
+    shareCoordinator: new ShareCoordinator({ groups, clock: time, logger }),
     subscribers: {
-      onAuthenticated: () => {},
       subscribe: () =>
         Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no subscriptions')),
       open: () =>
@@ -381,7 +385,7 @@ export async function ask<Request, Response>(
   request: Request,
   from = CLIENT,
 ): Promise<Response> {
-  const found = brokerRoutes(world.context).find((route) => route.api.key === api.key);
+  const found = brokerRoutes(world.context, SERVED_APIS).find((route) => route.api.key === api.key);
   const asRead = decodeRequestBody(
     api,
     decodeRequestHeader(encodeRequest(api, 0, 1, from.clientId, request)),

@@ -1,9 +1,11 @@
 /** Sends a request of any API to the fake broker, and finds out whether it was denied. */
+
 import type { AnyApi } from '../../../../src/protocol/api.ts';
 import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
 import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
 import type { Schema } from '../../../../src/protocol/schema.ts';
 import { brokerRoutes } from '../../../../src/server/apis/routes.ts';
+import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { CLIENT, world } from './fake-broker.ts';
 
 export const NAME = 'mine';
@@ -45,7 +47,7 @@ const SPECIAL: Readonly<Record<string, object>> = {
 };
 
 export async function isDenied(api: AnyApi, from = CLIENT, fields = {}): Promise<boolean> {
-  const route = brokerRoutes(world.context).find((each) => each.api.key === api.key);
+  const route = brokerRoutes(world.context, SERVED_APIS).find((each) => each.api.key === api.key);
   const request = { ...(sampleOf(api.request) as object), ...SPECIAL[api.name], ...fields };
   try {
     return hasDenial(await route?.handler(request, from));

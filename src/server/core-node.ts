@@ -1,7 +1,7 @@
 /**
  * The server layer assembles a node from the lower layers: the metadata log and its image, the controller and
  * the coordinators (active on the quorum leader), the partition replicas, and the listeners. Start reading
- * here; `main.ts` adds the parts that a real process needs.
+ * here; `real-platform.ts` adds the parts that a real process needs.
  */
 
 import type { Controller } from '../cluster/controller/controller.ts';
@@ -15,14 +15,10 @@ import type { Erasure } from '../platform/erasure.ts';
 import { type LoggerName, LogLevels } from '../platform/logging/log-levels.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/bytes/uuid.ts';
-import { ListBackupOffsets } from '../protocol/messages/backups.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
 import { ReadClock } from '../protocol/messages/read-clock.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
-import type { JobTracker } from '../queues/jobs/tracker.ts';
-import type { Scheduler } from '../queues/scheduler/scheduler.ts';
-import type { ShareService } from '../queues/share/service.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { Tiering } from '../storage/tiering/tiering.ts';
@@ -31,15 +27,15 @@ import type { HttpListenOptions, RpcServer } from '../transport/rpc/rpc-server.t
 import { AccessControl } from './apis/auth/access-control.ts';
 import { HttpAccess } from './apis/auth/http-access.ts';
 import { ClientThrottle } from './apis/client-quotas/throttle.ts';
+import type { BrokerContext, FeatureContext } from './apis/context.ts';
 import { MetadataCatchUp } from './apis/metadata-catch-up.ts';
-import type { Subscribers } from './apis/subscribers.ts';
 import { HangingTransactions } from './apis/transactions/hanging-transactions.ts';
-import type { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { brokerContext } from './broker-context.ts';
 import { auditModeOf, type NodeConfig } from './config/config.ts';
 import { PlaceholderSecret } from './config/placeholder-secret.ts';
 import { authorizationOptions, isolatedSessionMsOf, nodeAuthentication } from './config/security-settings.ts';
-import { consoleLoginRoutes } from './console-login/routes.ts';
+import type { Assembly, Attached, Feature, NodeParts } from './feature.ts';
+import { servedApis } from './feature.ts';
 import { DiskHealth } from './health/disk-health.ts';
 import { PeerProber } from './health/peer-prober.ts';
 import { type Health, healthRoutes } from './health/routes.ts';
@@ -62,6 +58,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import type { NodeService } from './node-service.ts';
 import { ErasureMonitor } from './partitions/erasure.ts';
 import { FullFollowers } from './partitions/full-followers.ts';
+import type { LogHolds } from './partitions/logs.ts';
 import { cleanerTuningIn, openLogs, overduePartitions } from './partitions/logs.ts';
 import { ReplicaRoles } from './partitions/replica-roles.ts';
 import { createReplicas } from './partitions/replicas.ts';
@@ -69,7 +66,6 @@ import { createTiering } from './partitions/tiering.ts';
 import { ControllerLink } from './peers/controller-link.ts';
 import { NodeSender } from './peers/node-sender.ts';
 import { Peers } from './peers/peers.ts';
-import { createQueues } from './queues.ts';
 import { previousLogEraser } from './quorum-recovery/previous-log.ts';
 import { ClockExchange } from './time/clock-exchange.ts';
 import { ClusterClock } from './time/cluster-clock.ts';
@@ -79,7 +75,7 @@ const PEER_TIMEOUT_MS = 3000;
 const UUID_BYTES = 16;
 
 /** A platform whose `logger` is the root logger of its `logLevels`. */
-type NodePlatform = Platform & { readonly logLevels: LogLevels };
+export type NodePlatform = Platform & { readonly logLevels: LogLevels };
 type ClockedPlatform = NodePlatform & { readonly clock: ClusterClock };
 
 const platformFor = (platform: NodePlatform, component: LoggerName): Platform => ({
@@ -87,20 +83,13 @@ const platformFor = (platform: NodePlatform, component: LoggerName): Platform =>
   logger: platform.logLevels.logger(component),
 });
 
-/** One node of a cluster. `start` and `stop` are called once each. */
-export class OdradekNode {
+/** One node of a cluster, with the features of its `Assembly`. `start` and `stop` are called once each. */
+export class CoreNode {
   readonly config: NodeConfig;
   /** The config with the safe value of each setting on which the nodes differ. */
   readonly settings: AgreedSettings;
   readonly store: MetadataStore;
   readonly replicas: ReplicaManager;
-  readonly scheduler: Scheduler;
-  /** Tracks jobs by id in the status topics that this node leads. */
-  readonly jobs: JobTracker;
-  /** Serves share groups for the partitions that this node leads. */
-  readonly shares: ShareService;
-  /** The push subscriptions of this node's clients. */
-  readonly subscribers: Subscribers;
   readonly raft: RaftNode;
   readonly logs: LogDirectory;
   /** The deadline for deleted data, if the node has one. */
@@ -112,10 +101,11 @@ export class OdradekNode {
   readonly http: HttpRouter;
   /** Authenticates and authorizes HTTP requests. */
   readonly httpAccess: HttpAccess;
-  /** Validates the schema ids of produced records. The schema registry attaches to it at startup. */
-  readonly schemaValidator: SchemaValidator;
   /** Set if the node has started while the cluster secret may still be the text of its placeholder. */
   readonly placeholderSecret: PlaceholderSecret | undefined;
+  protected readonly context: BrokerContext;
+  readonly #attached: Attached[] = [];
+  readonly #holds: LogHolds[] = [];
   readonly #platform: NodePlatform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
@@ -145,7 +135,11 @@ export class OdradekNode {
    * platform's logger must already add the node id to each line. Without `logLevels`, it receives the lines of all levels.
    * @throws IdentityError, DiskError
    */
-  static async open(config: NodeConfig, given: Platform | NodePlatform): Promise<OdradekNode> {
+  static async open(
+    config: NodeConfig,
+    given: Platform | NodePlatform,
+    assembly: Assembly,
+  ): Promise<CoreNode> {
     const logLevels =
       'logLevels' in given ? given.logLevels : new LogLevels(given.logger, 'DEBUG', auditModeOf(config));
     const { disk, random } = given;
@@ -156,27 +150,35 @@ export class OdradekNode {
     const clock = new ClusterClock(given.clock, await readStoredTime(disk, config.dataDir));
     const platform = { ...given, clock, logLevels, logger: logLevels.logger('root') };
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
-    const store = new MetadataStore(config.catalogueVersion);
+    const store = new MetadataStore(config.catalogueVersion, assembly.empty);
     const diskHealth = new DiskHealth(platform, config.limits.slowSyncMsMin);
     const owner = {
       wasMember: identity.clusterId !== undefined,
       image: () => store.image,
       settings: () => node.settings,
-      erasure: () => node.erasure,
       link: () => node.#link,
       tiering: () => node.#tiering,
-      jobs: () => node.jobs,
-      scheduler: () => node.scheduler,
+      holds: () => node.#holds,
     };
     const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
     const runs = await LogRuns.begin(disk, random, `${config.dataDir}/log`);
-    const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, runs, diskHealth);
+    const node: CoreNode = new this(
+      config,
+      platform,
+      assembly.features,
+      identity,
+      store,
+      logs,
+      runs,
+      diskHealth,
+    );
     return node;
   }
 
-  private constructor(
+  protected constructor(
     config: NodeConfig,
     platform: ClockedPlatform,
+    features: readonly Feature[],
     identity: Identity,
     store: MetadataStore,
     logs: LogDirectory,
@@ -234,14 +236,16 @@ export class OdradekNode {
         meter: platform.meter,
       },
     );
+    const apis = servedApis(features);
     const sender: NodeSender = new NodeSender({
+      apis,
       config,
       platform,
       peers: this.#peers,
       image,
-      context: () => context,
+      context: () => this.context,
     });
-    this.#active = this.#createActiveController(sender, access);
+    this.#active = this.#createActiveController(sender, access, features);
     this.controller = this.#active.controller;
     this.coordinator = this.#active.coordinator;
     this.transactions = this.#active.transactions;
@@ -276,16 +280,6 @@ export class OdradekNode {
       this.#link,
       () => this.#identity.current,
     );
-    const queues = createQueues(this, {
-      ports: this.#ports('queues'),
-      sender,
-      link: this.#link,
-      lifecycle: this.#lifecycle,
-      catchUp: this.#catchUp,
-    });
-    this.scheduler = queues.scheduler;
-    this.jobs = queues.jobs;
-    this.shares = queues.shares;
     const hangingTransactions = new HangingTransactions({
       ...this.#ports('coordinator'),
       replicas: this.replicas,
@@ -300,8 +294,6 @@ export class OdradekNode {
       ports: this.#ports('requests'),
       logLevels: platform.logLevels,
       access,
-      quota: throttle,
-      sender,
       link: this.#link,
       active: this.#active,
       lifecycle: this.#lifecycle,
@@ -310,29 +302,24 @@ export class OdradekNode {
       catchUp: this.#catchUp,
       storedAddresses: this.#storedAddresses,
       formerSecret: this.placeholderSecret,
+      onAuthenticated: (from) => {
+        for (const each of this.#attached) each.onAuthenticated?.(from);
+      },
     });
-    this.subscribers = context.subscribers;
-    this.#server = apiServer(context, {
+    // The features complete the context below, before any request can arrive.
+    this.context = context as Omit<BrokerContext, keyof FeatureContext> as BrokerContext;
+    this.#server = apiServer(this.context, {
+      apis,
       config,
       platform: platformFor(platform, 'network'),
       raft: this.raft,
       peers: this.#peers,
       throttle,
     });
-    this.schemaValidator = context.schemaValidator;
-    this.httpAccess = new HttpAccess(context, platform.clock, () => !this.settings.isKnown);
+    this.httpAccess = new HttpAccess(this.context, platform.clock, () => !this.settings.isKnown);
     this.http = new HttpRouter();
-    this.http.add(...consoleLoginRoutes(config, context));
-    this.#onHttp = httpHandler({
-      config,
-      platform,
-      context,
-      throttle,
-      access: this.httpAccess,
-      sender,
-      server: this.#server,
-      router: this.http,
-    });
+    this.#attach(features, sender, throttle);
+    this.#onHttp = httpHandler(this.context, this.http, this.#attached);
     this.#addMonitoringRoutes();
     this.#listeners = new Listeners(this.#server, config, platform);
     // Each service may rely on those above it: they see new metadata before it, and they close after it.
@@ -352,13 +339,12 @@ export class OdradekNode {
         lifecycle: this.#lifecycle,
         image,
         erasure: () => erasureMonitor.ofLogs,
-        onAssigned: ({ changed, removed }) => {
-          this.scheduler.onAssignments(changed);
-          this.jobs.onAssignments([...changed, ...removed]);
+        onAssigned: (assignments) => {
+          for (const each of this.#attached) each.onAssigned?.(assignments);
         },
       }),
       // These use the replicas, which must have their new roles first.
-      ...queues.services,
+      ...this.#attached.flatMap(({ replicaServices }) => replicaServices ?? []),
       new FullFollowers({
         ...this.#ports('replication'),
         replicas: this.replicas,
@@ -373,7 +359,7 @@ export class OdradekNode {
         confirm: () => this.#catchUp.confirmPatiently(),
         onChange: (isIsolated) => context.authenticator.sessions.setIsolated(isIsolated),
       }),
-      this.subscribers,
+      ...this.#attached.flatMap(({ clientServices }) => clientServices ?? []),
       context.arrivals,
       context.announcements,
       context.compressor,
@@ -490,9 +476,39 @@ export class OdradekNode {
     await this.#server.close();
     this.#peers.close();
     await Promise.all([this.#clocks.idle(), this.#runs.idle()]);
-    await this.jobs.stores.close();
+    for (const each of this.#attached) await each.closeFiles?.();
     await this.logs.close();
     this.#logger.info({}, 'Stopped');
+  }
+
+  #attach(features: readonly Feature[], sender: NodeSender, throttle: ClientThrottle): void {
+    const parts: NodeParts = {
+      config: this.config,
+      settings: this.settings,
+      platform: this.platform,
+      store: this.store,
+      logs: this.logs,
+      replicas: this.replicas,
+      erasure: this.erasure,
+      context: this.context,
+      http: this.http,
+      httpAccess: this.httpAccess,
+      sender,
+      throttle,
+      ports: (component) => this.#ports(component),
+      active: this.#active,
+      lifecycle: this.#lifecycle,
+      link: this.#link,
+      catchUp: this.#catchUp,
+      server: this.#server,
+    };
+    for (const feature of features) {
+      const attached = feature.attach?.(parts) ?? {};
+      Object.assign(this.context, attached.context);
+      if (attached.coordinator) this.#active.add(attached.coordinator);
+      if (attached.logHolds) this.#holds.push(attached.logHolds);
+      this.#attached.push(attached);
+    }
   }
 
   async #join(): Promise<void> {
@@ -604,7 +620,11 @@ export class OdradekNode {
     });
   }
 
-  #createActiveController(sender: NodeSender, access: AccessControl): ActiveController {
+  #createActiveController(
+    sender: NodeSender,
+    access: AccessControl,
+    features: readonly Feature[],
+  ): ActiveController {
     const send = sender.on('control');
     return new ActiveController({
       config: this.config,
@@ -616,9 +636,7 @@ export class OdradekNode {
       access,
       send,
       writeMarkers: (leaderId, request, timeoutMs) => send(leaderId, WriteTxnMarkers, request, timeoutMs),
-      listBackupOffsets: (leaderId, request, timeoutMs) =>
-        send(leaderId, ListBackupOffsets, request, timeoutMs),
-      listOffsets: (leaderId, request, timeoutMs) => send(leaderId, ListOffsets, request, timeoutMs),
+      features: features.flatMap(({ controller }) => controller ?? []),
     });
   }
 

@@ -17,10 +17,9 @@ import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { auditModeOf, type NodeConfig } from './config/config.ts';
 import { memoryBudget, warnOfLowMemory } from './config/memory-budget.ts';
 import { openTieredStore } from './config/tiered-storage-config.ts';
-import { consoleRoutes } from './listeners/console.ts';
+import type { NodePlatform } from './core-node.ts';
 import { createNetworks } from './listeners/networks.ts';
 import { SERVER_METRICS } from './metrics.ts';
-import { OdradekNode } from './odradek-node.ts';
 
 const LOG_LEVELS: Readonly<Record<NodeConfig['logLevel'], LogLevel>> = {
   trace: 'TRACE',
@@ -32,14 +31,13 @@ const LOG_LEVELS: Readonly<Record<NodeConfig['logLevel'], LogLevel>> = {
 };
 
 /**
- * Creates a node on the real platform, without starting it. Limits that are not among `explicitKeys` are lowered to
- * fit its memory.
- * @throws IdentityError, DiskError
+ * Prepares this process to run a node. Returns the platform, and the config in which the limits that are not among
+ * `explicitKeys` are lowered to fit the memory.
  */
-export async function createNode(
+export async function realPlatform(
   written: NodeConfig,
-  explicitKeys: Iterable<string> = [],
-): Promise<OdradekNode> {
+  explicitKeys: Iterable<string>,
+): Promise<{ readonly config: NodeConfig; readonly platform: NodePlatform }> {
   const memory = nodeMemory();
   const { config, lowered, shareBytes } = memoryBudget(written, memory, new Set(explicitKeys));
   const stream = config.logPretty ? await prettyStream() : undefined;
@@ -65,7 +63,7 @@ export async function createNode(
   });
   measureProcess(meter);
   measureDisk(meter, config.dataDir);
-  const node = await OdradekNode.open(config, {
+  const complete = {
     ...platform,
     logLevels,
     meter,
@@ -81,7 +79,6 @@ export async function createNode(
     ...(platform.disk === nodeDisk && {
       startCompactionThread: () => startBackgroundThread(`${packageRoot}/dist/log/compaction/thread.js`),
     }),
-  });
-  node.http.add(...consoleRoutes(`${packageRoot}/dist/console`, () => node.store.image));
-  return node;
+  };
+  return { config, platform: complete };
 }

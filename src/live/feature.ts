@@ -1,0 +1,48 @@
+/** What live data adds to a node: push subscriptions and key lookups. */
+
+import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
+import { lookupKeys } from '../server/apis/handlers/lookup-keys.ts';
+import * as subscriptionApis from '../server/apis/handlers/subscribe.ts';
+import { KeyLookups } from '../server/apis/key-lookups.ts';
+import { Subscribers } from '../server/apis/subscribers.ts';
+import type { Attached, Feature, NodeParts } from '../server/feature.ts';
+import { EndUserStatuses } from '../server/subscriptions/end-user-statuses.ts';
+import { SubscriptionService } from '../server/subscriptions/service.ts';
+
+declare module '../server/apis/context.ts' {
+  interface FeatureContext {
+    readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find'>;
+    readonly keyLookups: Pick<KeyLookups, 'serve'>;
+  }
+}
+
+const LEADER_TIMEOUT_MS = 5000;
+
+/** Live data requires queues, because subscriptions and lookups also serve the statuses of jobs. */
+export const LIVE_DATA: Feature = { apis: [...Object.values(subscriptionApis), lookupKeys], attach };
+
+function attach(node: NodeParts): Attached {
+  const { config, settings, store, lifecycle, sender, catchUp, replicas, context } = node;
+  const { nodeId, limits } = config;
+  const { access, authenticator, audit, endUsers, jobs } = context;
+  const ports = node.ports('requests');
+  const image = () => store.image;
+  const statuses = new EndUserStatuses(() => settings.config.jobErrorsForEndUsers, ports.logger);
+  const leaders = () => sender.leaders('subscriptions', LEADER_TIMEOUT_MS);
+  const service = new SubscriptionService({
+    ...ports,
+    image,
+    limits,
+    slabs: node.logs.slabs,
+    isFenced: () => lifecycle.fenced || isOutOfTouch(image().broker(nodeId)?.degradation),
+    leaders: leaders(),
+  });
+  const common = { ...ports, access, statuses, quota: node.throttle, endUsers, catchUp, limits, image };
+  const subscribers = new Subscribers({ ...common, service, authenticator, audit });
+  const keyLookups = new KeyLookups({ ...common, nodeId, replicas, jobs, leaders: leaders() });
+  return {
+    context: { subscribers, keyLookups },
+    clientServices: [subscribers],
+    onAuthenticated: (from) => subscribers.onAuthenticated(from),
+  };
+}

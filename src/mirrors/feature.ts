@@ -1,0 +1,28 @@
+/** What mirrors and standbys add to a node. `metadata.ts` has what they add to the cluster metadata. */
+
+import { cutSourcesOf } from '../backups/cut-sources.ts';
+import { StandbyCoordinator } from '../cluster/coordinator/standbys/coordinator.ts';
+import { neededByHeldCut } from '../cluster/metadata/sections/standby-cuts.ts';
+import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
+import * as freezeApis from '../server/apis/handlers/freeze.ts';
+import * as mirrorApis from '../server/apis/handlers/mirror.ts';
+import * as rewindApis from '../server/apis/handlers/rewind.ts';
+import * as standbyApis from '../server/apis/handlers/standby.ts';
+import type { Feature } from '../server/feature.ts';
+import { MIRROR_CONTROLLER } from './deciders.ts';
+
+export const MIRRORS: Feature = {
+  apis: [freezeApis, mirrorApis, rewindApis, standbyApis].flatMap((apis) => Object.values(apis)),
+  controller: MIRROR_CONTROLLER,
+  attach: (node) => ({
+    coordinator: new StandbyCoordinator(cutSourcesOf(node)),
+    logHolds: {
+      uncompactedFromOffset: (log, nowWallMs) =>
+        Math.min(
+          neededByHeldCut(node.store.image, log.topicId, log.partition),
+          // A full disk would stop the source, whereas a standby only has to wait for a later cut.
+          log.overridesHolds ? Number.POSITIVE_INFINITY : neededByStandbys(node.store.image, log, nowWallMs),
+        ),
+    },
+  }),
+};

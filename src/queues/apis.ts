@@ -1,0 +1,102 @@
+/** The APIs of queues, and how audits, quotas and planned switches treat them. */
+
+import type { RequestOf } from '../protocol/api.ts';
+import { callBytesOf, RunJobCalls } from '../protocol/messages/job-calls.ts';
+import type { ShareFetchRequest } from '../protocol/messages/share-fetch.ts';
+import { addedBytesOf, JOB_COMMAND, UpdateJobs } from '../protocol/messages/update-jobs.ts';
+import type { JobChange } from '../protocol/queues/job-calls.ts';
+import type { Complete } from '../protocol/schema.ts';
+import { listDelayedRecords, promoteDelayedRecords } from '../server/apis/handlers/delayed-records.ts';
+import { describeQueueParts } from '../server/apis/handlers/describe-queue-parts.ts';
+import { queryJobs, runJobCalls } from '../server/apis/handlers/job-calls.ts';
+import {
+  countRecords,
+  describeDelayTopic,
+  describeSharePartition,
+  findDeadLetters,
+  listShareKeys,
+} from '../server/apis/handlers/queue-statistics.ts';
+import { shareAcknowledge, shareFetch } from '../server/apis/handlers/share-fetch.ts';
+import {
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  describeShareGroupOffsets,
+  shareGroupDescribe,
+  shareGroupHeartbeat,
+  writeShareState,
+} from '../server/apis/handlers/share-groups.ts';
+import { discardShareRecords, listShareRecords } from '../server/apis/handlers/share-records.ts';
+import { describeJobs, listJobs, updateJobs } from '../server/apis/handlers/tracked-jobs.ts';
+import { jobAuditorOf } from '../server/apis/logging/job-changes.ts';
+import type { ServedApi } from '../server/apis/serves.ts';
+
+const REMOVING_CALLS: ReadonlySet<string> = new Set<JobChange>([
+  'remove',
+  'purge',
+  'removeIdleChildren',
+  'drain',
+  'clean',
+  'obliterate',
+  'removeSchedule',
+  'trimLog',
+  'trimEvents',
+]);
+
+const REMOVING_COMMANDS: ReadonlySet<number> = new Set([
+  JOB_COMMAND.cancel,
+  JOB_COMMAND.drain,
+  JOB_COMMAND.purged,
+  JOB_COMMAND.clean,
+]);
+
+export const QUEUE_APIS: readonly ServedApi[] = [
+  listDelayedRecords,
+  describeQueueParts,
+  queryJobs,
+  describeSharePartition,
+  listShareKeys,
+  countRecords,
+  findDeadLetters,
+  describeDelayTopic,
+  shareAcknowledge,
+  shareGroupHeartbeat,
+  shareGroupDescribe,
+  describeShareGroupOffsets,
+  writeShareState,
+  listShareRecords,
+  discardShareRecords,
+  describeJobs,
+  listJobs,
+  { ...promoteDelayedRecords, isDestructive: () => false },
+  { ...alterShareGroupOffsets, changesProgress: true },
+  { ...deleteShareGroupOffsets, changesProgress: true },
+  {
+    ...shareFetch,
+    quota: {
+      isFetch: true,
+      // Locks could expire during a pause, so a worker's acknowledgements proceed, and their fetch acquires nothing.
+      urgentPartOf: (request: ShareFetchRequest) =>
+        (request.acknowledgementNumber ?? 0) > 0 ? { ...request, maxRecords: 0 } : undefined,
+    },
+  },
+  {
+    ...runJobCalls,
+    isDestructive: ({ batches }: Complete<RequestOf<typeof RunJobCalls>>) =>
+      batches.some(({ calls }) => calls.some(({ name }) => REMOVING_CALLS.has(name))),
+    auditor: jobAuditorOf(RunJobCalls),
+    quota: {
+      isPausable: true,
+      // The renewals of claims, which have no session, proceed during a pause.
+      urgentPartOf: (request: RequestOf<typeof RunJobCalls>) =>
+        request.batches[0]?.session === '' ? request : undefined,
+      writtenBytesOf: callBytesOf,
+    },
+  },
+  {
+    ...updateJobs,
+    isDestructive: ({ commands }: Complete<RequestOf<typeof UpdateJobs>>) =>
+      commands.some(({ type }) => REMOVING_COMMANDS.has(type)),
+    auditor: jobAuditorOf(UpdateJobs),
+    quota: { writtenBytesOf: addedBytesOf },
+  },
+];

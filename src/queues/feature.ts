@@ -1,0 +1,41 @@
+/** What queues add to a node. `metadata.ts` has what they add to the cluster metadata. */
+
+import { PriorityPlacement } from '../cluster/controller/queues/priority-placement.ts';
+import type { ShareCoordinator } from '../cluster/coordinator/share/coordinator.ts';
+import type { SendToNode } from '../cluster/metadata/leader-client.ts';
+import type { Logger } from '../platform/ports.ts';
+import type { Feature } from '../server/feature.ts';
+import { createQueues } from '../server/queues.ts';
+import { QUEUE_APIS } from './apis.ts';
+import type { JobTracker } from './jobs/tracker.ts';
+import { QUEUE_STEPS } from './produce-steps.ts';
+import type { Scheduler } from './scheduler/scheduler.ts';
+import type { DeadLetterIndexes } from './share/dead-letter-index.ts';
+import type { ShareService } from './share/service.ts';
+
+declare module '../server/apis/context.ts' {
+  interface FeatureContext {
+    readonly shares: ShareService;
+    readonly deadLetters: DeadLetterIndexes;
+    readonly jobs: Pick<
+      JobTracker,
+      'hasOtherJobs' | 'update' | 'read' | 'settled' | 'claims' | 'untilWritesSettled' | 'isolated'
+    >;
+    readonly flows: {
+      /** Whether a job for a queue that its caller may not write is rejected, or only reported to the bounded `logger`. */
+      readonly isStrict: boolean;
+      readonly logger: Logger;
+      /** Carries the jobs of an adder to the owners of their queues. */
+      readonly send: SendToNode;
+    };
+    readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
+    readonly shareCoordinator: ShareCoordinator;
+  }
+}
+
+export const QUEUES: Feature = {
+  apis: QUEUE_APIS,
+  produceSteps: QUEUE_STEPS,
+  controller: { reviewer: () => new PriorityPlacement() },
+  attach: createQueues,
+};
