@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { EDITION } from '../platform/editions.ts';
 import { packageVersion } from '../platform/process/package.ts';
+import { addCommands } from './command.ts';
 import { aclsCommand } from './commands/acls.ts';
 import { applyCommand } from './commands/apply.ts';
 import { backupCommand } from './commands/backup.ts';
@@ -36,6 +37,39 @@ import { usage } from './run.ts';
 const EXIT_STATUSES =
   'Exit status: 0 on success, 1 on failure, 2 if the command line or the configuration is invalid.';
 
+const COMMANDS = [
+  initCommand,
+  devCommand,
+  applyCommand,
+  runCommand,
+  startCommand,
+  topicsCommand,
+  produceCommand,
+  consumeCommand,
+  getCommand,
+  groupsCommand,
+  queuesCommand,
+  streamsCommand,
+  transactionsCommand,
+  schemasCommand,
+  connectorsCommand,
+  sinkCommand,
+  sourceCommand,
+  backupCommand,
+  restoreCommand,
+  mirrorCommand,
+  aclsCommand,
+  usersCommand,
+  sessionsCommand,
+  quotasCommand,
+  clusterCommand,
+  quorumCommand,
+  logCommand,
+  metadataCommand,
+  configCommand,
+  completionCommand,
+];
+
 /** Defines the commands and options of `odradek`. Commands load large modules, such as the client, on demand. */
 export function odradekCommandLine(args: Argv): Argv {
   const cli = usage(args, 'odradek')
@@ -59,43 +93,6 @@ export function odradekCommandLine(args: Argv): Argv {
       if (edition) process.env[EDITION_ENV] = `${edition}`;
     })
     .version(packageVersion())
-    .epilogue(EXIT_STATUSES)
-    .demandCommand(
-      1,
-      'Specify a command: init, dev, apply, run, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, connectors, sink, source, backup, restore, mirror, acls, users, sessions, quotas, cluster, quorum, log, metadata, config or completion',
-    );
-  initCommand(cli);
-  devCommand(cli);
-  applyCommand(cli);
-  runCommand(cli);
-  startCommand(cli);
-  for (const add of [
-    topicsCommand,
-    produceCommand,
-    consumeCommand,
-    getCommand,
-    groupsCommand,
-    queuesCommand,
-    streamsCommand,
-    transactionsCommand,
-    schemasCommand,
-    connectorsCommand,
-    sinkCommand,
-    sourceCommand,
-    backupCommand,
-    restoreCommand,
-    mirrorCommand,
-    aclsCommand,
-    usersCommand,
-    sessionsCommand,
-    quotasCommand,
-    clusterCommand,
-    quorumCommand,
-    logCommand,
-    metadataCommand,
-    configCommand,
-    completionCommand,
-  ])
-    add(cli);
-  return cli;
+    .epilogue(EXIT_STATUSES);
+  return addCommands(cli, COMMANDS);
 }

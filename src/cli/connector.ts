@@ -1,13 +1,12 @@
 /** What the commands `source`, `sink` and `mirror` share: the config file, the endpoint and the error output. */
 
 import { readFileSync } from 'node:fs';
-import type { Argv } from 'yargs';
 import { ConnectorError } from '../connectors/runtime/errors.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger } from '../platform/ports.ts';
 import { printable } from '../platform/text/printable.ts';
 import { textOf } from '../platform/text/text-encoding.ts';
-import { commandEdition, expandHome, integer, NUMERIC, oneText } from './options.ts';
+import { commandEdition, expandHome, int, integer, oneText, text } from './options.ts';
 import { MultilineError, UsageError } from './run.ts';
 
 export interface EndpointOptions {
@@ -32,20 +31,10 @@ export const configOption = (describe: string) =>
     describe,
   }) as const;
 
-export const endpointOptions = <Options>(command: Argv<Options>) =>
-  command
-    .option('metrics-port', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--metrics-port', 0, PORT_MAX),
-      describe: 'Serve /metrics, /healthz and /readyz on this port',
-    })
-    .option('metrics-host', {
-      type: 'string',
-      nargs: 1,
-      coerce: oneText('--metrics-host'),
-      describe: 'Listen address of --metrics-port (default: 127.0.0.1)',
-    });
+export const endpointOptions = {
+  'metrics-port': int('Serve /metrics, /healthz and /readyz on this port', 0, PORT_MAX),
+  'metrics-host': text('Listen address of --metrics-port (default: 127.0.0.1)'),
+};
 
 /** Returns the given keys of the options that the command line has set. They override the config file. */
 export const overridesOf = (options: object, keys = ['metricsPort', 'metricsHost']): object =>

@@ -1,12 +1,11 @@
 /** Loads a node's configuration from `--config`, the environment and `--set`. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { textOf } from '../platform/text/text-encoding.ts';
 import type { DirectoryKind } from '../server/config/config-placeholders.ts';
 import type { ResolvedConfig } from '../server/config/config-sources.ts';
-import { expandHome } from './options.ts';
+import { expandHome, repeated } from './options.ts';
 import { UsageError } from './run.ts';
 
 export interface ConfigArguments {
@@ -16,20 +15,10 @@ export interface ConfigArguments {
   readonly defaults?: readonly string[];
 }
 
-export function configOptions<T>(command: Argv<T>) {
-  return command
-    .option('config', {
-      type: 'string',
-      describe: 'Node config file in YAML (default: $ODRADEK_CONFIG)',
-    })
-    .option('set', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      default: [] as string[],
-      describe: 'Override a config key, as key=value; may be repeated',
-    });
-}
+export const configOptions = {
+  config: { type: 'string', describe: 'Node config file in YAML (default: $ODRADEK_CONFIG)' },
+  set: { ...repeated('Override a config key, as key=value; may be repeated'), default: [] as string[] },
+} as const;
 
 /**
  * Merges the config file, the environment and `--set` into a node's configuration.

@@ -46,19 +46,10 @@ export function optional<T>(name: string, parse: (text: string) => T): (value: u
 
 /**
  * The yargs type of an integer option. The help shows `[number]`, but `coerce` receives the original text, because
- * yargs' own conversion accepts `1e3`, `0x10` and an empty value. `positional()` ignores the `string` key, so a
- * numeric positional also needs `.string(name)`.
+ * yargs' own conversion accepts `1e3`, `0x10` and an empty value. Outside `command()`, a numeric positional also
+ * needs `.string(name)`.
  */
 export const NUMERIC = { type: 'number', string: true } as const;
-
-/**
- * Formats a help example as a shell comment above its command. The default two-column layout of yargs would wrap
- * the command, which then could not be pasted.
- */
-export const example = (command: string, description: string): [string][] => [
-  [`# ${description}`],
-  [command],
-];
 
 /** The yargs `coerce` function of `--throttle`, in MiB/s. A slow link requires a fraction. */
 export function throttleRate(value: unknown): number | undefined {
@@ -99,13 +90,38 @@ export function keyValues(pairs: readonly string[], name: string): Record<string
   return Object.fromEntries(entries);
 }
 
-export const csvSeparatorOption = {
-  type: 'string',
-  nargs: 1,
-  coerce: optional('--csv-separator', (text) => {
-    if (text === 'tab' || text === '\\t') return '\t';
-    if (/^[^"'\w\r\n]$/.test(text)) return text;
-    throw new UsageError(`--csv-separator must be one character, such as ";" or "tab", not "${text}"`);
-  }),
-  describe: 'CSV field separator, such as ";" or "tab"',
-} as const;
+/** A positional that the command requires. */
+export const required = (describe: string) => ({ type: 'string', demandOption: true, describe }) as const;
+
+/** A boolean option that is false unless it is given. */
+export const flag = (describe: string) => ({ type: 'boolean', default: false, describe }) as const;
+
+/** A boolean option that is undefined unless it is given, as `conflicts`, `implies` and editions require. */
+export const optionalFlag = (describe: string) => ({ type: 'boolean', describe }) as const;
+
+/** A string option that may be given several times. */
+export const repeated = (describe: string) => ({ type: 'string', array: true, nargs: 1, describe }) as const;
+
+/** An option that may be given once, and whose text `parse` converts. `name` is `--NAME`. */
+export function parsed<T>(describe: string, parse: (text: string, name: string) => T) {
+  const coerce = (value: unknown, name: string) => optional(name, (given) => parse(given, name))(value);
+  return { type: 'string', nargs: 1, coerce, describe } as const;
+}
+
+/** A string option that may be given once. */
+export const text = (describe: string) => parsed(describe, (given) => given);
+
+/** An option that may be given once, with a decimal integer from `low` to `high`. */
+export function int(describe: string, low: number, high?: number) {
+  const coerce = (value: unknown, name: string) => integer(name, low, high)(value);
+  return { ...NUMERIC, nargs: 1, coerce, describe } as const;
+}
+
+export const throttleOption = (describe: string) =>
+  ({ ...NUMERIC, nargs: 1, coerce: throttleRate, describe }) as const;
+
+export const csvSeparatorOption = parsed('CSV field separator, such as ";" or "tab"', (given) => {
+  if (given === 'tab' || given === '\\t') return '\t';
+  if (/^[^"'\w\r\n]$/.test(given)) return given;
+  throw new UsageError(`--csv-separator must be one character, such as ";" or "tab", not "${given}"`);
+});

@@ -1,12 +1,11 @@
 /** `--watch` refreshes the output periodically. It redraws in place on a terminal, and appends otherwise. */
 
-import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { printable } from '../platform/text/printable.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { interruption } from './interrupt.ts';
-import { integer, NUMERIC } from './options.ts';
+import { flag, integer, NUMERIC } from './options.ts';
 import { forTerminal, say, sayJson } from './output.ts';
 import { red } from './style.ts';
 
@@ -33,19 +32,14 @@ const CLEAR_BELOW = '\x1b[J';
 const BEGIN_IN_PLACE = `\x1b[?25l\x1b[?7l${CLEAR_SCREEN}`;
 const END_IN_PLACE = '\x1b[?7h\x1b[?25h';
 
-export const withWatch = <T>(command: Argv<T>) =>
-  command
-    .option('watch', {
-      alias: 'w',
-      type: 'boolean',
-      default: false,
-      describe: 'Refresh the output until Ctrl-C',
-    })
-    .option('interval', {
-      ...NUMERIC,
-      coerce: integer('--interval', 1, 3600),
-      describe: `Seconds between refreshes with --watch (default: ${INTERVAL_SECONDS})`,
-    });
+export const watchOptions = {
+  watch: { ...flag('Refresh the output until Ctrl-C'), alias: 'w' },
+  interval: {
+    ...NUMERIC,
+    coerce: integer('--interval', 1, 3600),
+    describe: `Seconds between refreshes with --watch (default: ${INTERVAL_SECONDS})`,
+  },
+};
 
 /**
  * Prints a view once, or with `--watch` repeatedly until Ctrl-C. In watch mode, errors may be transient, so

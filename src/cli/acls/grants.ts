@@ -1,6 +1,5 @@
 /** The commands `odradek acls grant|revoke|roles`. */
 
-import type { Argv } from 'yargs';
 import { grantRole, listAccess, planRevocation, revokeRole } from '../../client/admin/role-changes.ts';
 import {
   entriesOf,
@@ -18,8 +17,17 @@ import { printable } from '../../platform/text/printable.ts';
 import { shellWord } from '../../platform/text/shell-word.ts';
 import { WILDCARD } from '../../protocol/access/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
+import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, commandEdition, example, oneText } from '../options.ts';
+import {
+  type CommonOptions,
+  commandEdition,
+  flag,
+  optionalFlag,
+  repeated,
+  required,
+  text,
+} from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { accessReport, type HeldRole } from './access-report.ts';
@@ -46,87 +54,61 @@ const DESCRIPTIONS: Readonly<Record<Exclude<keyof Grant, 'role' | 'name'>, strin
 };
 const ROLE_NAMES = Object.keys(ROLES) as RoleName[];
 
-export const grantCommands = (acls: Argv<CommonOptions>): Argv<CommonOptions> =>
-  acls
-    .command(
-      'grant <principal> <role> <name>',
-      'Allow everything that a role needs, such as the worker of a queue',
-      (command: Argv<CommonOptions>) =>
-        withRoleOptions(target(command))
-          .option('replace', {
-            type: 'boolean',
-            describe:
-              'Remove what only an earlier grant of this role and name allows (default with an edition)',
-          })
-          .example(
-            example('$0 acls grant User:mailer worker emails', 'Let a service run the jobs of a queue'),
-          )
-          .example(
-            example(
-              "$0 acls grant 'User@customers:*' end-users notifications",
-              'Let each user read their own records',
-            ),
-          )
-          .example(
-            example(
-              '$0 acls grant User:visits streams visits --read clicks --write visits-by-page --dry-run',
-              'Print the entries of a streams application',
-            ),
-          ),
-      grant,
-    )
-    .command(
-      'revoke <principal> <role> <name>',
-      "Remove a role, except for the entries that the principal's other roles need",
-      (command: Argv<CommonOptions>) =>
-        target(command).example(example('$0 acls revoke User:mailer worker emails', 'Remove one role')),
-      revoke,
-    )
-    .command(
-      'roles',
-      'List the roles, and where the real access differs from them',
-      (command: Argv<CommonOptions>) =>
-        command
-          .option('principal', {
-            type: 'string',
-            nargs: 1,
-            coerce: oneText('--principal'),
-            describe: 'Filter by principal, such as User:alice',
-          })
-          .example(example('$0 acls roles --principal User:mailer', 'List the roles of one user')),
-      roles,
-    );
-
-const target = (command: Argv<CommonOptions>) =>
-  command
-    .positional('principal', {
-      type: 'string',
-      demandOption: true,
-      describe: 'Principal, such as User:alice',
-    })
-    .positional('role', { choices: ROLE_NAMES, demandOption: true, describe: 'Role' })
-    .positional('name', {
-      type: 'string',
-      demandOption: true,
-      describe:
-        'Topic, queue, application id, name of a source or mirror, or group of a sink or Nest service',
-    })
-    .option('dry-run', {
-      type: 'boolean',
-      default: false,
-      describe: 'Print the entries, and change nothing',
-    });
-
-function withRoleOptions<T>(command: Argv<T>): Argv<T> {
-  const describe = (option: keyof typeof DESCRIPTIONS) => {
-    const users = ROLE_NAMES.filter((role) => ROLES[role].options.some((each) => each === option));
-    return `${DESCRIPTIONS[option]} (${users.join(', ')})`;
-  };
-  for (const option of LIST_OPTIONS)
-    command.option(option, { type: 'string', array: true, nargs: 1, describe: describe(option) });
-  for (const option of FLAG_OPTIONS) command.option(option, { type: 'boolean', describe: describe(option) });
-  return command;
+function describeOption(option: keyof typeof DESCRIPTIONS): string {
+  const users = ROLE_NAMES.filter((role) => ROLES[role].options.some((each) => each === option));
+  return `${DESCRIPTIONS[option]} (${users.join(', ')})`;
 }
+
+const roleOptions: Record<never, never> = Object.fromEntries([
+  ...LIST_OPTIONS.map((option) => [option, repeated(describeOption(option))]),
+  ...FLAG_OPTIONS.map((option) => [option, optionalFlag(describeOption(option))]),
+]);
+
+const grantParameters = {
+  principal: required('Principal, such as User:alice'),
+  role: { choices: ROLE_NAMES, demandOption: true, describe: 'Role' },
+  name: required(
+    'Topic, queue, application id, name of a source or mirror, or group of a sink or Nest service',
+  ),
+  'dry-run': flag('Print the entries, and change nothing'),
+} as const;
+
+export const grantCommands = [
+  command(
+    'grant <principal> <role> <name>',
+    'Allow everything that a role needs, such as the worker of a queue',
+    {
+      parameters: {
+        ...grantParameters,
+        ...roleOptions,
+        replace: optionalFlag(
+          'Remove what only an earlier grant of this role and name allows (default with an edition)',
+        ),
+      },
+      examples: {
+        'Let a service run the jobs of a queue': '$0 acls grant User:mailer worker emails',
+        'Let each user read their own records': "$0 acls grant 'User@customers:*' end-users notifications",
+        'Print the entries of a streams application':
+          '$0 acls grant User:visits streams visits --read clicks --write visits-by-page --dry-run',
+      },
+      run: grant,
+    },
+  ),
+  command(
+    'revoke <principal> <role> <name>',
+    "Remove a role, except for the entries that the principal's other roles need",
+    {
+      parameters: grantParameters,
+      examples: { 'Remove one role': '$0 acls revoke User:mailer worker emails' },
+      run: revoke,
+    },
+  ),
+  command('roles', 'List the roles, and where the real access differs from them', {
+    parameters: { principal: text('Filter by principal, such as User:alice') },
+    examples: { 'List the roles of one user': '$0 acls roles --principal User:mailer' },
+    run: roles,
+  }),
+];
 
 /** Applies `convert` to the names in a grant that are those of queues. */
 const withQueueNames = <Given extends Grant>(given: Given, convert: (name: string) => string): Given => ({

@@ -9,7 +9,7 @@ import type { AnyApp } from '../../app/types.ts';
 import { asError } from '../../platform/as-error.ts';
 import { packageRoot } from '../../platform/process/package.ts';
 import { checkPeer } from '../../platform/process/peers.ts';
-import { expandHome } from '../options.ts';
+import { expandHome, required } from '../options.ts';
 import { note } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { wantsDecoratorMetadata } from './tsconfig.ts';
@@ -37,13 +37,8 @@ class LoadError extends UsageError {
   }
 }
 
-/** Adds the argument `<file>` to a command. */
-export const appFile = <Options>(command: Argv<Options>) =>
-  command.positional('file', {
-    type: 'string',
-    demandOption: true,
-    describe: 'TypeScript or JavaScript file whose default export is the application',
-  });
+/** The argument `<file>` of a command. */
+export const appFile = required('TypeScript or JavaScript file whose default export is the application');
 
 /** Returns `--bootstrap` if the command line has it. Its default must yield to the project's `.env`. */
 export const namedBootstrap = ({ parsed }: Pick<Argv, 'parsed'>, bootstrap: string): string | undefined =>

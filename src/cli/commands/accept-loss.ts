@@ -1,7 +1,7 @@
-import type { Argv } from 'yargs';
 import { acceptRecordLoss } from '../../client/admin/record-loss.ts';
+import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, flag, int, required } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
@@ -12,25 +12,22 @@ interface Options extends CommonOptions {
 }
 
 /** Defines the command `odradek topics accept-loss`. */
-export function acceptLossCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
-  return topics.command(
-    'accept-loss <name>',
-    'Permanently give up the corrupt records that no replica can supply, so that readers skip them',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
-        .option('partition', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--partition', 0),
-          describe: 'Only this partition',
-        })
-        .option('dry-run', { type: 'boolean', default: false, describe: 'Only list the corrupt ranges' })
-        .example(example('$0 topics accept-loss flights --dry-run', 'List the corrupt ranges'))
-        .example(example('$0 topics accept-loss flights --partition 2', 'Let consumers continue past them')),
-    acceptLoss,
-  );
-}
+export const acceptLossCommand = command(
+  'accept-loss <name>',
+  'Permanently give up the corrupt records that no replica can supply, so that readers skip them',
+  {
+    parameters: {
+      name: required('Topic name'),
+      partition: int('Only this partition', 0),
+      'dry-run': flag('Only list the corrupt ranges'),
+    },
+    examples: {
+      'List the corrupt ranges': '$0 topics accept-loss flights --dry-run',
+      'Let consumers continue past them': '$0 topics accept-loss flights --partition 2',
+    },
+    run: acceptLoss,
+  },
+);
 
 function acceptLoss({ bootstrap, json, name, partition, dryRun }: Options): Promise<void> {
   return withConnection(bootstrap, ({ admin, client }) =>

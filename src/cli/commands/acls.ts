@@ -1,12 +1,12 @@
-import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION } from '../../protocol/access/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { countOf, entryTable, warnOfOverlaps } from '../acls/entries.ts';
 import { grantCommands } from '../acls/grants.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, oneText } from '../options.ts';
+import { type CommonOptions, flag, required, text } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -27,101 +27,53 @@ interface EntryOptions extends CommonOptions, Target {
 
 const OPERATIONS = Object.keys(OPERATION).filter((name) => name !== 'any');
 
-/** Defines the commands `odradek acls grant|revoke|roles|list|allow|deny|remove`. */
-export function aclsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('acls', 'Manage access control lists (ACLs)', (acls) =>
-    grantCommands(acls)
-      .command(
-        'list',
-        'List ACL entries',
-        (command: Argv<CommonOptions>) =>
-          command
-            .option('principal', {
-              type: 'string',
-              nargs: 1,
-              coerce: oneText('--principal'),
-              describe: 'Filter by principal, such as User:alice',
-            })
-            .example(example('$0 acls list --principal User:alice', 'List the entries of one user')),
-        list,
-      )
-      .command(
-        'allow <principal> <operations..>',
-        'Allow operations on a resource',
-        (command: Argv<CommonOptions>) =>
-          entry(command)
-            .example(
-              example(
-                '$0 acls allow User:alice read write --topic orders',
-                'Allow reading and writing one topic',
-              ),
-            )
-            .example(
-              example(
-                '$0 acls allow User:alice read --group shop- --prefix',
-                'Allow reading with any group whose name starts with shop-',
-              ),
-            )
-            .example(
-              example(
-                "$0 acls allow 'User@customers:*' read --topic notifications --keys '{sub}'",
-                'Allow each user to read their own records',
-              ),
-            ),
-        (options: EntryOptions) => add('allow', options),
-      )
-      .command(
-        'deny <principal> <operations..>',
-        'Deny operations on a resource, overriding any allow entry',
-        (command: Argv<CommonOptions>) =>
-          entry(command).example(
-            example("$0 acls deny 'User:*' delete --topic orders", 'Deny all users the deletion of a topic'),
-          ),
-        (options: EntryOptions) => add('deny', options),
-      )
-      .command(
-        'remove <principal> [operations..]',
-        'Remove matching allow and deny entries',
-        (command: Argv<CommonOptions>) =>
-          entry(command).example(
-            example('$0 acls remove User:alice --topic orders', "Remove all of a user's entries for a topic"),
-          ),
-        remove,
-      )
-      .demandCommand(1, 'Specify a subcommand: grant, revoke, roles, list, allow, deny or remove'),
-  );
-}
+const entryParameters = {
+  principal: required('Principal, such as User:alice, User@customers:* or Group@staff:support'),
+  operations: {
+    type: 'string',
+    array: true,
+    default: [] as string[],
+    choices: OPERATIONS,
+    describe: 'Operations; "all" covers every operation',
+  },
+  topic: text('Topic name, or * for all topics'),
+  group: text('Group id, or * for all groups'),
+  'transactional-id': text('Transactional id, or * for all ids'),
+  cluster: flag('Select the cluster resource'),
+  prefix: flag('Treat the resource name as a prefix'),
+  host: text('Client IP address that the entry applies to'),
+  keys: text('Record keys that the entry allows, such as {sub} or {sub}/*, where sub is a token claim'),
+} as const;
 
-const entry = (command: Argv<CommonOptions>) =>
-  command
-    .positional('principal', {
-      type: 'string',
-      demandOption: true,
-      describe: 'Principal, such as User:alice, User@customers:* or Group@staff:support',
-    })
-    .positional('operations', {
-      type: 'string',
-      array: true,
-      default: [] as string[],
-      choices: OPERATIONS,
-      describe: 'Operations; "all" covers every operation',
-    })
-    .option('topic', named('--topic', 'Topic name, or * for all topics'))
-    .option('group', named('--group', 'Group id, or * for all groups'))
-    .option('transactional-id', named('--transactional-id', 'Transactional id, or * for all ids'))
-    .option('cluster', { type: 'boolean', default: false, describe: 'Select the cluster resource' })
-    .option('prefix', { type: 'boolean', default: false, describe: 'Treat the resource name as a prefix' })
-    .option('host', named('--host', 'Client IP address that the entry applies to'))
-    .option(
-      'keys',
-      named(
-        '--keys',
-        'Record keys that the entry allows, such as {sub} or {sub}/*, where sub is a token claim',
-      ),
-    );
-
-const named = (name: string, describe: string) =>
-  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
+export const aclsCommand = commandGroup('acls', 'Manage access control lists (ACLs)', [
+  ...grantCommands,
+  command('list', 'List ACL entries', {
+    parameters: { principal: text('Filter by principal, such as User:alice') },
+    examples: { 'List the entries of one user': '$0 acls list --principal User:alice' },
+    run: list,
+  }),
+  command('allow <principal> <operations..>', 'Allow operations on a resource', {
+    parameters: entryParameters,
+    examples: {
+      'Allow reading and writing one topic': '$0 acls allow User:alice read write --topic orders',
+      'Allow reading with any group whose name starts with shop-':
+        '$0 acls allow User:alice read --group shop- --prefix',
+      'Allow each user to read their own records':
+        "$0 acls allow 'User@customers:*' read --topic notifications --keys '{sub}'",
+    },
+    run: (options: EntryOptions) => add('allow', options),
+  }),
+  command('deny <principal> <operations..>', 'Deny operations on a resource, overriding any allow entry', {
+    parameters: entryParameters,
+    examples: { 'Deny all users the deletion of a topic': "$0 acls deny 'User:*' delete --topic orders" },
+    run: (options: EntryOptions) => add('deny', options),
+  }),
+  command('remove <principal> [operations..]', 'Remove matching allow and deny entries', {
+    parameters: entryParameters,
+    examples: { "Remove all of a user's entries for a topic": '$0 acls remove User:alice --topic orders' },
+    run: remove,
+  }),
+]);
 
 function list({
   bootstrap,

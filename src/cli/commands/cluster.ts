@@ -1,16 +1,16 @@
-import type { Argv } from 'yargs';
 import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { failureImpactText } from '../failure-impact-text.ts';
-import { type CommonOptions, example } from '../options.ts';
+import type { CommonOptions } from '../options.ts';
 import { table } from '../output.ts';
 import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { quorumText } from '../quorum-text.ts';
 import { bold, red } from '../style.ts';
-import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
+import { show, type View, type WatchOptions, watchOptions } from '../watch.ts';
 import { brokerConfigsCommand } from './broker-configs.ts';
 import { logLevelsCommand } from './log-levels.ts';
 import { reassignmentCommands } from './reassignments.ts';
@@ -19,28 +19,29 @@ import { scaleCommands } from './scale.ts';
 /** The maximum number of unhealthy partitions that `cluster describe` lists. */
 const UNHEALTHY_SHOWN_MAX = 20;
 
-/** Defines the command `odradek cluster` and its subcommands. */
-export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'cluster',
-    'Show cluster health, grow or shrink the cluster, and set broker configs',
-    (cluster) =>
-      logLevelsCommand(brokerConfigsCommand(reassignmentCommands(scaleCommands(cluster))))
-        .command(
-          'describe',
-          'Show brokers, the metadata quorum, unhealthy partitions and the impact of a failed node, machine or rack',
-          (command: Argv<CommonOptions>) =>
-            withWatch(command)
-              .example(example('$0 cluster describe --watch', 'Monitor a rolling restart'))
-              .example(example('$0 cluster describe --json', 'Print the full report as JSON')),
-          describe,
-        )
-        .demandCommand(
-          1,
-          'Specify a subcommand: describe, scale, remove, status, cancel, configs, rebalance, drain or add',
-        ),
-  );
-}
+export const clusterCommand = commandGroup(
+  'cluster',
+  'Show cluster health, grow or shrink the cluster, and set broker configs',
+  [
+    ...scaleCommands,
+    ...reassignmentCommands,
+    brokerConfigsCommand,
+    logLevelsCommand,
+    command(
+      'describe',
+      'Show brokers, the metadata quorum, unhealthy partitions and the impact of a failed node, machine or rack',
+      {
+        parameters: watchOptions,
+        examples: {
+          'Monitor a rolling restart': '$0 cluster describe --watch',
+          'Print the full report as JSON': '$0 cluster describe --json',
+        },
+        run: describe,
+      },
+    ),
+  ],
+  'describe, scale, remove, status, cancel, configs, rebalance, drain or add',
+);
 
 function describe(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, (connection) =>

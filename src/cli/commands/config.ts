@@ -1,4 +1,4 @@
-import type { Argv } from 'yargs';
+import { command, commandGroup } from '../command.ts';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
 import type { CommonOptions } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
@@ -7,24 +7,16 @@ import { say, sayJson, table } from '../output.ts';
  * Defines `odradek config show|check`. Both commands merge the config file, the environment and `--set`
  * exactly as `odradek start` does.
  */
-export function configCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('config', "Show or check a node's configuration", (config) =>
-    config
-      .command(
-        'show',
-        'Show every key with its value and source',
-        (command) => configOptions(command),
-        (args) => show(args),
-      )
-      .command(
-        'check',
-        'Validate the configuration; the exit status is 0 if valid, 2 if not',
-        (command) => configOptions(command),
-        (args) => check(args),
-      )
-      .demandCommand(1, 'Specify a subcommand: show or check'),
-  );
-}
+export const configCommand = commandGroup('config', "Show or check a node's configuration", [
+  command('show', 'Show every key with its value and source', {
+    parameters: configOptions,
+    run: show,
+  }),
+  command('check', 'Validate the configuration; the exit status is 0 if valid, 2 if not', {
+    parameters: configOptions,
+    run: check,
+  }),
+]);
 
 async function show(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, origins }, { configKeys }, { writtenConfig }] = await Promise.all([

@@ -1,31 +1,17 @@
-import type { Argv } from 'yargs';
 import { type Connector, counted } from '../../connectors/runtime/list/connector.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, oneText } from '../options.ts';
+import { type CommonOptions, text } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 
-/** Defines the command `odradek connectors list`. */
-export function connectorsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('connectors', 'Show the state of sources, sinks and mirrors', (connectors) =>
-    connectors
-      .command(
-        'list',
-        'List the sources, sinks and mirrors, with their state, lag and stale tables',
-        (command: Argv<CommonOptions>) =>
-          command
-            .option('name', {
-              type: 'string',
-              nargs: 1,
-              coerce: oneText('--name'),
-              describe: 'List only those whose name contains this text',
-            })
-            .example(example('$0 connectors list', 'Show each problem with its cause and its repair')),
-        list,
-      )
-      .demandCommand(1, 'Specify a subcommand: list'),
-  );
-}
+export const connectorsCommand = commandGroup('connectors', 'Show the state of sources, sinks and mirrors', [
+  command('list', 'List the sources, sinks and mirrors, with their state, lag and stale tables', {
+    parameters: { name: text('List only those whose name contains this text') },
+    examples: { 'Show each problem with its cause and its repair': '$0 connectors list' },
+    run: list,
+  }),
+]);
 
 async function list({ bootstrap, json, name }: CommonOptions & { name: string | undefined }): Promise<void> {
   const { listConnectors } = await import('../../connectors/runtime/list/list.ts');

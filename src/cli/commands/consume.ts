@@ -1,11 +1,11 @@
 import { once } from 'node:events';
-import type { Argv } from 'yargs';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import type { EndGoal } from '../../client/consumer/end-watch.ts';
 import type { JsonContext } from '../../client/json-options.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import { withEdition } from '../../platform/editions.ts';
+import { command } from '../command.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
 import type { CsvOutputOptions } from '../consume/csv-format.ts';
@@ -19,11 +19,13 @@ import {
   type CommonOptions,
   commandEdition,
   csvSeparatorOption,
-  example,
-  integer,
-  NUMERIC,
+  flag,
+  int,
   oneText,
-  optional,
+  optionalFlag,
+  parsed,
+  required,
+  text,
 } from '../options.ts';
 import { note, noteOnce } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
@@ -66,138 +68,92 @@ const COMMIT_INTERVAL_MS = 1000;
 const POLL_RECORDS_MAX = 2000;
 const LEAVE_TIMEOUT_MS = 3000;
 
-/** Defines the command `odradek consume TOPIC`. */
-export function consumeCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'consume <topic>',
-    'Print the records of a topic, one per line, until Ctrl-C',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to read' })
-        .option('group', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--group'),
-          describe: 'Join this consumer group and commit the offsets of printed records',
-        })
-        .option('from', {
-          type: 'string',
-          nargs: 1,
-          coerce: optional('--from', parseStart),
-          describe:
-            'Start at earliest, latest, committed, an offset, -N (the last N records of each partition) or @TIME (ms or ISO 8601). Default: committed with --group, otherwise earliest',
-        })
-        .option('to', {
-          type: 'string',
-          nargs: 1,
-          coerce: optional('--to', parseEnd),
-          describe: 'Stop before this offset or @TIME, or at the current end offsets if those come first',
-        })
-        .option('partition', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--partition', 0),
-          describe: 'Read only this partition',
-        })
-        .option('max-records', {
-          alias: 'max',
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--max-records', 1),
-          describe:
-            'Stop after this many records. With --group, exactly these records are committed, unlike with "| head"',
-        })
-        .option('exit-at-end', {
-          type: 'boolean',
-          default: false,
-          describe:
-            'Stop at the current end offsets (same as --to latest). With --group, also wait until the other members have committed those offsets',
-        })
-        .option('isolation-level', {
-          choices: ISOLATION_LEVELS,
-          nargs: 1,
-          defaultDescription: 'read_committed with an edition, else read_uncommitted',
-          describe:
-            'read_committed skips aborted transactions and reads only up to the first open transaction',
-        })
-        .option('skip-unreadable', {
-          type: 'boolean',
-          default: false,
-          describe: 'Skip records and batches that cannot be decoded, and report them on standard error',
-        })
-        .option('format', {
-          type: 'string',
-          nargs: 1,
-          default: 'value',
-          coerce: checkedFormat,
-          describe:
-            'Output format: value, json (all fields; same as --json), csv, or a format string with %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
-        })
-        .option('schemas', {
-          type: 'boolean',
-          default: false,
-          describe: 'Decode keys and values with their registry schemas and print them as JSON',
-        })
-        .option('schemas-in', {
-          choices: RECORD_PARTS,
-          nargs: 1,
-          describe: 'With --schemas: decode only keys, or only values',
-        })
-        .option('schema-context', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--schema-context'),
-          describe: 'With --schemas: the registry context of the schema ids, such as .team',
-        })
-        .option('times', {
-          choices: ['iso', 'epoch'] as const,
-          nargs: 1,
-          default: 'iso' as const,
-          describe: 'With --schemas: print Avro dates and times in ISO 8601 or as the stored integer',
-        })
-        .option('columns', {
-          type: 'string',
-          nargs: 1,
-          coerce: optional('--columns', (text) => text.split(',')),
-          describe:
-            'With --format csv: comma-separated value fields and tokens (%t %p %o %T %k %v %h). Default: the fields of the first value',
-        })
-        .option('csv-separator', { ...csvSeparatorOption, defaultDescription: ',' })
-        .option('spreadsheet', {
-          type: 'boolean',
-          defaultDescription: 'true',
-          describe:
-            'With --format csv: add an apostrophe to cells that a spreadsheet would evaluate or alter; --no-spreadsheet prints cells unchanged',
-        })
-        .option('grep', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--grep'),
-          describe:
-            'Print only records whose key, value or headers match this text or /regular expression/i. If a path such as /api/img can be either, a line on stderr says how it was read',
-        })
-        .option('grep-in', {
-          choices: GREP_PARTS,
-          array: true,
-          nargs: 1,
-          describe: 'Part of the record that --grep searches; may be repeated',
-        })
-        .example(
-          example(
-            "$0 consume flights --from -10 --format '%p:%o %k %v\\n'",
-            'Print the last ten records of each partition, then follow new records',
-          ),
-        )
-        .example(
-          example(
-            '$0 consume flights --from @2026-01-01 --to @2026-01-02 --json',
-            'Print the records of one day',
-          ),
-        )
-        .example(example('$0 consume flights --partition 0 --from 10 --to 20', 'Print offsets 10 to 19')),
-    consume,
-  );
-}
+export const consumeCommand = command(
+  'consume <topic>',
+  'Print the records of a topic, one per line, until Ctrl-C',
+  {
+    parameters: {
+      topic: required('The topic to read'),
+      group: text('Join this consumer group and commit the offsets of printed records'),
+      from: parsed(
+        'Start at earliest, latest, committed, an offset, -N (the last N records of each partition) or @TIME (ms or ISO 8601). Default: committed with --group, otherwise earliest',
+        parseStart,
+      ),
+      to: parsed(
+        'Stop before this offset or @TIME, or at the current end offsets if those come first',
+        parseEnd,
+      ),
+      partition: int('Read only this partition', 0),
+      'max-records': {
+        ...int(
+          'Stop after this many records. With --group, exactly these records are committed, unlike with "| head"',
+          1,
+        ),
+        alias: 'max',
+      },
+      'exit-at-end': flag(
+        'Stop at the current end offsets (same as --to latest). With --group, also wait until the other members have committed those offsets',
+      ),
+      'isolation-level': {
+        choices: ISOLATION_LEVELS,
+        nargs: 1,
+        defaultDescription: 'read_committed with an edition, else read_uncommitted',
+        describe: 'read_committed skips aborted transactions and reads only up to the first open transaction',
+      },
+      'skip-unreadable': flag(
+        'Skip records and batches that cannot be decoded, and report them on standard error',
+      ),
+      format: {
+        type: 'string',
+        nargs: 1,
+        default: 'value',
+        coerce: checkedFormat,
+        describe:
+          'Output format: value, json (all fields; same as --json), csv, or a format string with %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
+      },
+      schemas: flag('Decode keys and values with their registry schemas and print them as JSON'),
+      'schemas-in': {
+        choices: RECORD_PARTS,
+        nargs: 1,
+        describe: 'With --schemas: decode only keys, or only values',
+      },
+      'schema-context': text('With --schemas: the registry context of the schema ids, such as .team'),
+      times: {
+        choices: ['iso', 'epoch'] as const,
+        nargs: 1,
+        default: 'iso' as const,
+        describe: 'With --schemas: print Avro dates and times in ISO 8601 or as the stored integer',
+      },
+      columns: parsed(
+        'With --format csv: comma-separated value fields and tokens (%t %p %o %T %k %v %h). Default: the fields of the first value',
+        (text) => text.split(','),
+      ),
+      'csv-separator': { ...csvSeparatorOption, defaultDescription: ',' },
+      spreadsheet: {
+        ...optionalFlag(
+          'With --format csv: add an apostrophe to cells that a spreadsheet would evaluate or alter; --no-spreadsheet prints cells unchanged',
+        ),
+        defaultDescription: 'true',
+      },
+      grep: text(
+        'Print only records whose key, value or headers match this text or /regular expression/i. If a path such as /api/img can be either, a line on stderr says how it was read',
+      ),
+      'grep-in': {
+        choices: GREP_PARTS,
+        array: true,
+        nargs: 1,
+        describe: 'Part of the record that --grep searches; may be repeated',
+      },
+    },
+    examples: {
+      'Print the last ten records of each partition, then follow new records':
+        "$0 consume flights --from -10 --format '%p:%o %k %v\\n'",
+      'Print the records of one day': '$0 consume flights --from @2026-01-01 --to @2026-01-02 --json',
+      'Print offsets 10 to 19': '$0 consume flights --partition 0 --from 10 --to 20',
+    },
+    run: consume,
+  },
+);
 
 /**
  * Runs `consume`. It is async so that an invalid option rejects the promise, which is reported as a usage

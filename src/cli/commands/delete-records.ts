@@ -1,8 +1,8 @@
-import type { Argv } from 'yargs';
 import { type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
+import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { parseBefore } from '../consume/start-position.ts';
-import { type CommonOptions, example, integer, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, int, oneText, required } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
@@ -13,42 +13,30 @@ interface Options extends CommonOptions {
 }
 
 /** Defines the command `odradek topics delete-records`. */
-export function deleteRecordsCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
-  return topics.command(
-    'delete-records <name>',
-    'Permanently delete the oldest records of a topic',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
-        .option('before', {
-          type: 'string',
-          nargs: 1,
-          demandOption: true,
-          coerce: (value: unknown) => parseBefore(oneText('--before')(value) ?? ''),
-          describe:
-            'Delete records before this offset or @TIME (ms or ISO 8601). -N keeps the last N records of each partition; latest deletes all records',
-        })
-        .option('partition', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--partition', 0),
-          describe: 'Delete only from this partition',
-        })
-        .example(
-          example(
-            '$0 topics delete-records flights --before @2026-01-01',
-            'Delete records older than a date',
-          ),
-        )
-        .example(
-          example(
-            '$0 topics delete-records flights --before 1200 --partition 0',
-            'Delete offsets up to and including 1199',
-          ),
-        ),
-    deleteRecords,
-  );
-}
+export const deleteRecordsCommand = command(
+  'delete-records <name>',
+  'Permanently delete the oldest records of a topic',
+  {
+    parameters: {
+      name: required('Topic name'),
+      before: {
+        type: 'string',
+        nargs: 1,
+        demandOption: true,
+        coerce: (value: unknown) => parseBefore(oneText('--before')(value) ?? ''),
+        describe:
+          'Delete records before this offset or @TIME (ms or ISO 8601). -N keeps the last N records of each partition; latest deletes all records',
+      },
+      partition: int('Delete only from this partition', 0),
+    },
+    examples: {
+      'Delete records older than a date': '$0 topics delete-records flights --before @2026-01-01',
+      'Delete offsets up to and including 1199':
+        '$0 topics delete-records flights --before 1200 --partition 0',
+    },
+    run: deleteRecords,
+  },
+);
 
 function deleteRecords({ bootstrap, json, name, before, partition }: Options): Promise<void> {
   return withConnection(bootstrap, ({ admin }) =>

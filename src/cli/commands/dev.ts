@@ -1,14 +1,14 @@
 /** `odradek dev` runs a one-node cluster for local development, and optionally an application on it. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Argv } from 'yargs';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { addressText } from '../../platform/text/address.ts';
 import type { NodeConfig } from '../../server/config/config.ts';
 import { LOCAL_ORIGINS } from '../cluster/ports.ts';
+import { command } from '../command.ts';
 import type { NodePorts } from '../node.ts';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
-import { example, oneText } from '../options.ts';
+import { optionalFlag, text } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { run, UsageError } from '../run.ts';
 import { startNode } from '../start-node.ts';
@@ -29,41 +29,35 @@ const DEFAULTS = [
   'logPretty=true',
 ];
 
-export function devCommand(cli: Argv): Argv {
-  return cli.command(
-    'dev [file]',
-    'Run one node for local development, and the application in a file',
-    (command) =>
-      configOptions(command)
-        .positional('file', {
-          type: 'string',
-          describe: 'Application to apply and run; it reloads when a file that it imports changes',
-        })
-        .option('reset', {
-          type: 'boolean',
-          describe: "First delete the application's topics, queues, state and replication slot",
-        })
-        .option('allow-remote', {
-          type: 'boolean',
-          describe: 'Let the application use a database or sink that is not on this machine',
-        })
-        .option('source', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--source'),
-          describe: 'Also run the PostgreSQL source with this YAML file',
-        })
-        .option('resync', {
-          type: 'boolean',
-          implies: 'source',
-          describe: 'Accept a lost position of the source and take new snapshots, as after deleting the data',
-        })
-        .example(example('odradek dev', 'Keep data in .odradek, and listen on ports 7001, 9092 and 8081'))
-        .example(example('odradek dev app.ts', 'Also run an application'))
-        .example(example('odradek dev --set port=7100 --set dataDir=data', 'Choose a port and a directory')),
-    ({ config, set, json, ...beside }) => runDev({ config, set, defaults: DEFAULTS }, json === true, beside),
-  );
-}
+export const devCommand = command(
+  'dev [file]',
+  'Run one node for local development, and the application in a file',
+  {
+    parameters: {
+      ...configOptions,
+      file: {
+        type: 'string',
+        describe: 'Application to apply and run; it reloads when a file that it imports changes',
+      },
+      reset: optionalFlag("First delete the application's topics, queues, state and replication slot"),
+      'allow-remote': optionalFlag('Let the application use a database or sink that is not on this machine'),
+      source: text('Also run the PostgreSQL source with this YAML file'),
+      resync: {
+        ...optionalFlag(
+          'Accept a lost position of the source and take new snapshots, as after deleting the data',
+        ),
+        implies: 'source',
+      },
+    },
+    examples: {
+      'Keep data in .odradek, and listen on ports 7001, 9092 and 8081': 'odradek dev',
+      'Also run an application': 'odradek dev app.ts',
+      'Choose a port and a directory': 'odradek dev --set port=7100 --set dataDir=data',
+    },
+    run: ({ config, set, json, ...beside }) =>
+      runDev({ config, set, defaults: DEFAULTS }, json === true, beside),
+  },
+);
 
 /** What runs beside the node. */
 interface Companions {

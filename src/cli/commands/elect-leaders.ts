@@ -1,7 +1,7 @@
-import type { Argv } from 'yargs';
 import { partitionName } from '../../client/topic-partition.ts';
+import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, flag, int, required } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
@@ -12,35 +12,25 @@ interface Options extends CommonOptions {
 }
 
 /** Defines the command `odradek topics elect-leaders`. */
-export function electLeadersCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
-  return topics.command(
-    'elect-leaders <name>',
-    'Run a preferred or unclean leader election for a topic',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
-        .option('partition', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--partition', 0),
-          describe: 'Elect a leader only for this partition',
-        })
-        .option('unclean', {
-          type: 'boolean',
-          default: false,
-          describe:
-            'Let any live replica lead an offline partition; the records that it lacks are lost permanently',
-        })
-        .example(example('$0 topics elect-leaders flights', 'Move leadership back to the preferred replicas'))
-        .example(
-          example(
-            '$0 topics elect-leaders flights --partition 2 --unclean',
-            'Bring an offline partition back online, accepting data loss',
-          ),
-        ),
-    electLeaders,
-  );
-}
+export const electLeadersCommand = command(
+  'elect-leaders <name>',
+  'Run a preferred or unclean leader election for a topic',
+  {
+    parameters: {
+      name: required('Topic name'),
+      partition: int('Elect a leader only for this partition', 0),
+      unclean: flag(
+        'Let any live replica lead an offline partition; the records that it lacks are lost permanently',
+      ),
+    },
+    examples: {
+      'Move leadership back to the preferred replicas': '$0 topics elect-leaders flights',
+      'Bring an offline partition back online, accepting data loss':
+        '$0 topics elect-leaders flights --partition 2 --unclean',
+    },
+    run: electLeaders,
+  },
+);
 
 function electLeaders({ bootstrap, json, name, partition, unclean }: Options): Promise<void> {
   return withConnection(bootstrap, ({ admin }) =>

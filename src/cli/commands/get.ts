@@ -2,11 +2,12 @@ import type { Argv } from 'yargs';
 import { asError } from '../../platform/as-error.ts';
 import { LOOKUP_RECORDS_MAX } from '../../protocol/messages/lookup-keys.ts';
 import { parseJson } from '../../values/json.ts';
+import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import type { BytesRecord } from '../consume/consume-records.ts';
 import { parseFormat } from '../consume/record-format.ts';
 import { schemaDeserializer } from '../consume/schema-deserializer.ts';
-import { type CommonOptions, example, integer, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, flag, int, required, text } from '../options.ts';
 import { noteOnce } from '../output.ts';
 import { bytesFromJson } from '../record-json.ts';
 import { UsageError } from '../run.ts';
@@ -24,62 +25,49 @@ interface GetOptions extends CommonOptions {
   readonly schemaContext: string | undefined;
 }
 
-const text = (name: string, describe: string) =>
-  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
-
-/** Defines the command `odradek get TOPIC KEY`. */
-export function getCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'get <topic> <key>',
-    'Look up the newest record of a key, or its last records',
-    (command: Argv<CommonOptions>, isHelp?: boolean) =>
-      // yargs takes a final argument `help` for `--help`, but here it is a key like any other.
-      (isHelp && !process.argv.some((word) => /^(-h|--help)$/.test(word)) && process.argv.includes('help')
-        ? command.help(false)
-        : command
-      )
-        .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to read' })
-        .positional('key', { type: 'string', demandOption: true, describe: 'The key to look up' })
-        .option('last', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--last', 1, LOOKUP_RECORDS_MAX),
-          describe: 'Print the last N records of the key, oldest first, including tombstones',
-        })
-        .option(
-          'format',
-          text('--format', 'Output format: value (default), json, or a format string as for consume'),
-        )
-        .option('isolation-level', {
-          choices: ['read_committed', 'read_uncommitted'] as const,
-          nargs: 1,
-          default: 'read_committed' as const,
-          describe: 'read_uncommitted includes the records of open and aborted transactions',
-        })
-        .option('key-encoding', {
-          choices: ['text', 'hex', 'base64'] as const,
-          nargs: 1,
-          default: 'text' as const,
-          describe: 'The encoding of the key argument',
-        })
-        .option(
-          'key-schema',
-          text('--key-schema', 'Encode the key, given as JSON, with the latest schema of this subject'),
-        )
-        .option('schemas', {
-          type: 'boolean',
-          default: false,
-          describe: 'Decode values with their registry schemas and print them as JSON',
-        })
-        .option(
-          'schema-context',
-          text('--schema-context', 'With --schemas: the registry context of the schema ids, such as .team'),
-        )
-        .example(example('$0 get orders ada/1', 'Print the current value, or exit with status 1'))
-        .example(example('$0 get orders ada/1 --last 10 --json', 'Print the history of a key')),
-    get,
-  );
+/** yargs takes a final argument `help` for `--help`, but here it is a key like any other. */
+function keepHelpAsKey(cli: Argv, isHelp?: boolean): void {
+  if (isHelp && !process.argv.some((word) => /^(-h|--help)$/.test(word)) && process.argv.includes('help'))
+    cli.help(false);
 }
+
+export const getCommand = command(
+  'get <topic> <key>',
+  'Look up the newest record of a key, or its last records',
+  {
+    configure: keepHelpAsKey,
+    parameters: {
+      topic: required('The topic to read'),
+      key: required('The key to look up'),
+      last: int(
+        'Print the last N records of the key, oldest first, including tombstones',
+        1,
+        LOOKUP_RECORDS_MAX,
+      ),
+      format: text('Output format: value (default), json, or a format string as for consume'),
+      'isolation-level': {
+        choices: ['read_committed', 'read_uncommitted'] as const,
+        nargs: 1,
+        default: 'read_committed' as const,
+        describe: 'read_uncommitted includes the records of open and aborted transactions',
+      },
+      'key-encoding': {
+        choices: ['text', 'hex', 'base64'] as const,
+        nargs: 1,
+        default: 'text' as const,
+        describe: 'The encoding of the key argument',
+      },
+      'key-schema': text('Encode the key, given as JSON, with the latest schema of this subject'),
+      schemas: flag('Decode values with their registry schemas and print them as JSON'),
+      'schema-context': text('With --schemas: the registry context of the schema ids, such as .team'),
+    },
+    examples: {
+      'Print the current value, or exit with status 1': '$0 get orders ada/1',
+      'Print the history of a key': '$0 get orders ada/1 --last 10 --json',
+    },
+    run: get,
+  },
+);
 
 async function get(options: GetOptions): Promise<void> {
   const { bootstrap, topic, last, isolationLevel, schemaContext } = options;

@@ -1,158 +1,95 @@
-import type { Argv } from 'yargs';
 import { totalLag } from '../../client/admin/group-lag.ts';
 import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operation-types.ts';
 import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { cellOptions } from '../cell-options.ts';
+import { command, commandGroup } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { showOrAlterConfigs } from '../dynamic-configs.ts';
 import { parseShift, type ResetOptions, resetTarget } from '../groups/reset-target.ts';
-import { type CommonOptions, example, integer, NUMERIC, oneText, optional } from '../options.ts';
+import { type CommonOptions, flag, int, NUMERIC, parsed, repeated, required, text } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { bold } from '../style.ts';
-import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
+import { show, type View, type WatchOptions, watchOptions } from '../watch.ts';
 
 interface GroupOptions extends CommonOptions {
   readonly group: string;
 }
 
-/** Defines the commands `odradek groups list|describe|delete|reset-offsets|configs`. */
-export function groupsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('groups', 'Manage consumer groups and share groups, and show consumer lag', (groups) =>
-    groups
-      .command(
-        'list',
-        'List consumer groups and share groups',
-        (command) => command.example(example('$0 groups list --json', 'List the groups as JSON')),
-        list,
-      )
-      .command(
-        'describe <group>',
-        "Show a group's members, committed offsets and lag",
-        (command: Argv<CommonOptions>) =>
-          withWatch(named(command)).example(
-            example('$0 groups describe airports --watch', 'Monitor consumer lag'),
-          ),
-        describe,
-      )
-      .command(
-        'delete <group>',
-        'Delete an empty group and its offsets',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example('$0 groups delete airports', 'Delete a group (there is no confirmation prompt)'),
-          ),
-        remove,
-      )
-      .command(
-        'clear-missed-deletions <group>',
-        'Clear the report that a group has missed tombstones',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example(
-              '$0 groups clear-missed-deletions airports',
-              'Let a sink continue after its table was repaired',
-            ),
-          ),
-        clearMissedDeletions,
-      )
-      .command('reset-offsets <group>', 'Reset the committed offsets of an empty group', withReset, reset)
-      .command(
-        'configs <group> [configs..]',
-        "Show or set a group's configs (an empty value resets a config)",
-        withConfigs,
-        (options) => showOrAlterConfigs('groups configs', { group: options.group }, options),
-      )
-      .demandCommand(
-        1,
-        'Specify a subcommand: list, describe, delete, clear-missed-deletions, reset-offsets or configs',
-      ),
-  );
-}
+const groupArgument = required('Group id');
 
-const named = (command: Argv<CommonOptions>) =>
-  command.positional('group', { type: 'string', demandOption: true, describe: 'Group id' });
-
-const withConfigs = (command: Argv<CommonOptions>) =>
-  named(command)
-    .positional('configs', {
-      type: 'string',
-      array: true,
-      default: [] as string[],
-      describe: 'Configs to set, as key=value; omit to show the current values',
-    })
-    .example(
-      example('$0 groups configs emails share.delivery.count.limit=8', 'Allow eight attempts per record'),
-    );
-
-const withReset = (command: Argv<CommonOptions>) =>
-  named(command)
-    .option('topic', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      describe:
-        'Topic, optionally with partitions (orders:0,2); may be repeated. Default: all partitions with committed offsets',
-    })
-    .option('partition', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--partition', 0),
-      describe: 'Reset only this partition',
-    })
-    .option('to-earliest', { type: 'boolean', default: false, describe: 'Reset to the log start offset' })
-    .option('to-latest', {
-      type: 'boolean',
-      default: false,
-      describe: 'Reset to the end offset, skipping all existing records',
-    })
-    .option('to-offset', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--to-offset', 0),
-      describe: 'Reset to this offset, clamped to the available range',
-    })
-    .option('to-timestamp', {
-      type: 'string',
-      nargs: 1,
-      coerce: oneText('--to-timestamp'),
-      describe: 'Reset to the first record at or after this time (ms or ISO 8601)',
-    })
-    .option('shift-by', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: optional('--shift-by', parseShift),
-      describe: 'Move forward by this many offsets, or back if negative',
-    })
-    .option('by-duration', {
-      type: 'string',
-      nargs: 1,
-      coerce: oneText('--by-duration'),
-      describe: 'Reset to this long ago, such as 90m, 1h30m, 2d or PT1H',
-    })
-    .option('from-file', {
-      type: 'string',
-      nargs: 1,
-      coerce: oneText('--from-file'),
-      describe:
-        'Reset to the offsets in a CSV file (topic,partition,offset), as exported by kafka-consumer-groups',
-    })
-    .option('decimal-mark', cellOptions['decimal-mark'])
-    .option('dry-run', {
-      type: 'boolean',
-      default: false,
-      describe: 'Show the new offsets without committing them',
-    })
-    .example(
-      example('$0 groups reset-offsets airports --to-earliest --dry-run', 'Preview a reset to the beginning'),
-    )
-    .example(
-      example(
-        '$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01',
-        'Reset one topic to a point in time',
-      ),
-    );
+export const groupsCommand = commandGroup(
+  'groups',
+  'Manage consumer groups and share groups, and show consumer lag',
+  [
+    command('list', 'List consumer groups and share groups', {
+      examples: { 'List the groups as JSON': '$0 groups list --json' },
+      run: list,
+    }),
+    command('describe <group>', "Show a group's members, committed offsets and lag", {
+      parameters: { group: groupArgument, ...watchOptions },
+      examples: { 'Monitor consumer lag': '$0 groups describe airports --watch' },
+      run: describe,
+    }),
+    command('delete <group>', 'Delete an empty group and its offsets', {
+      parameters: { group: groupArgument },
+      examples: { 'Delete a group (there is no confirmation prompt)': '$0 groups delete airports' },
+      run: remove,
+    }),
+    command('clear-missed-deletions <group>', 'Clear the report that a group has missed tombstones', {
+      parameters: { group: groupArgument },
+      examples: {
+        'Let a sink continue after its table was repaired': '$0 groups clear-missed-deletions airports',
+      },
+      run: clearMissedDeletions,
+    }),
+    command('reset-offsets <group>', 'Reset the committed offsets of an empty group', {
+      parameters: {
+        group: groupArgument,
+        topic: repeated(
+          'Topic, optionally with partitions (orders:0,2); may be repeated. Default: all partitions with committed offsets',
+        ),
+        partition: int('Reset only this partition', 0),
+        'to-earliest': flag('Reset to the log start offset'),
+        'to-latest': flag('Reset to the end offset, skipping all existing records'),
+        'to-offset': int('Reset to this offset, clamped to the available range', 0),
+        'to-timestamp': text('Reset to the first record at or after this time (ms or ISO 8601)'),
+        'shift-by': {
+          ...parsed('Move forward by this many offsets, or back if negative', parseShift),
+          ...NUMERIC,
+        },
+        'by-duration': text('Reset to this long ago, such as 90m, 1h30m, 2d or PT1H'),
+        'from-file': text(
+          'Reset to the offsets in a CSV file (topic,partition,offset), as exported by kafka-consumer-groups',
+        ),
+        'decimal-mark': cellOptions['decimal-mark'],
+        'dry-run': flag('Show the new offsets without committing them'),
+      },
+      examples: {
+        'Preview a reset to the beginning': '$0 groups reset-offsets airports --to-earliest --dry-run',
+        'Reset one topic to a point in time':
+          '$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01',
+      },
+      run: reset,
+    }),
+    command('configs <group> [configs..]', "Show or set a group's configs (an empty value resets a config)", {
+      parameters: {
+        group: groupArgument,
+        configs: {
+          type: 'string',
+          array: true,
+          default: [] as string[],
+          describe: 'Configs to set, as key=value; omit to show the current values',
+        },
+      },
+      examples: {
+        'Allow eight attempts per record': '$0 groups configs emails share.delivery.count.limit=8',
+      },
+      run: (options) => showOrAlterConfigs('groups configs', { group: options.group }, options),
+    }),
+  ],
+);
 
 function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {

@@ -1,6 +1,6 @@
-import type { Argv } from 'yargs';
+import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, keyValues, NUMERIC } from '../options.ts';
+import { type CommonOptions, int, keyValues } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 
 interface Options extends CommonOptions {
@@ -9,29 +9,26 @@ interface Options extends CommonOptions {
 }
 
 /** Defines the command `odradek cluster log-levels`, which shows or sets the log levels of running nodes. */
-export function logLevelsCommand(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cluster.command(
-    'log-levels [levels..]',
-    'Show or set log levels until the next restart',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('levels', {
-          type: 'string',
-          array: true,
-          default: [] as string[],
-          describe: 'Levels to set, as logger=level; an empty level makes a logger follow root',
-        })
-        .option('node', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--node', 0),
-          describe: 'Node id (default: all nodes that are not fenced)',
-        })
-        .example(example('$0 cluster log-levels --node 2 root=debug', 'Log everything on one node'))
-        .example(example('$0 cluster log-levels replication=debug', 'Debug replication on all nodes')),
-    logLevels,
-  );
-}
+export const logLevelsCommand = command(
+  'log-levels [levels..]',
+  'Show or set log levels until the next restart',
+  {
+    parameters: {
+      levels: {
+        type: 'string',
+        array: true,
+        default: [] as string[],
+        describe: 'Levels to set, as logger=level; an empty level makes a logger follow root',
+      },
+      node: int('Node id (default: all nodes that are not fenced)', 0),
+    },
+    examples: {
+      'Log everything on one node': '$0 cluster log-levels --node 2 root=debug',
+      'Debug replication on all nodes': '$0 cluster log-levels replication=debug',
+    },
+    run: logLevels,
+  },
+);
 
 async function logLevels({ bootstrap, json, node, levels: pairs }: Options): Promise<void> {
   const wanted = Object.entries(keyValues(pairs, 'cluster log-levels'));

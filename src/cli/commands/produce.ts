@@ -1,23 +1,24 @@
-import type { Argv } from 'yargs';
-import type { Acks } from '../../client/node.ts';
+import type { Acks, ClientEvents, Producer } from '../../client/node.ts';
 import { cellOptions } from '../cell-options.ts';
+import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import {
   type CommonOptions,
   commandEdition,
   csvSeparatorOption,
-  example,
-  integer,
-  NUMERIC,
-  oneText,
+  flag,
+  int,
+  optionalFlag,
+  repeated,
+  required,
+  text,
 } from '../options.ts';
 import { note, noteOnce, sayJson } from '../output.ts';
 import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
 import { type InputSource, openInput } from '../produce/input-source.ts';
 import { ENCODINGS, INPUT_FORMATS } from '../produce/line-parser.ts';
-import { checkAll, isAbort, LineSender } from '../produce/produce-lines.ts';
-import { showProgress, showWaits } from '../produce/progress.ts';
+import { checkAll, isAbort, LineSender, type ProduceSummary } from '../produce/produce-lines.ts';
 import { checkSchemaOptions, type EncodingOptions, RecordEncoder } from '../produce/record-encoder.ts';
 import { RetentionWatch } from '../produce/retention-watch.ts';
 import { topicCheck } from '../produce/topic-check.ts';
@@ -42,158 +43,82 @@ const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 const ACKS: Readonly<Record<string, Acks>> = { all: 'all', '1': 1, '0': 0 };
 
-const text = (name: string, describe: string) =>
-  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
-
-/** Defines the command `odradek produce TOPIC [FILE]`. */
-export function produceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'produce <topic> [file]',
-    'Send each line or row of a file or standard input as a record, then print a JSON summary',
-    (command: Argv<CommonOptions>) =>
-      command
-        .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to write to' })
-        .positional('file', { type: 'string', describe: 'Input file (default: standard input)' })
-        .option('input', {
-          choices: INPUT_FORMATS,
-          defaultDescription: 'lines',
-          describe:
-            'Input format: plain lines, the JSON lines of "consume --format json", the whole input as one value, or the rows of a JSON array or a CSV, Parquet or Avro container file',
-        })
-        .option('key-separator', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--key-separator'),
-          describe: 'Split each line into key and value at the first occurrence of this separator',
-        })
-        .option('key-field', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--key-field'),
-          describe: 'Use this JSON field or column as the key',
-        })
-        .option('header-separator', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--header-separator'),
-          describe: 'Separator after the headers (name=value,name=value) at the start of each line',
-        })
-        .option('header', {
-          alias: 'H',
-          type: 'string',
-          array: true,
-          nargs: 1,
-          describe: 'Add a header (name=value) to every record; may be repeated',
-        })
-        .option('delimiter', {
-          type: 'string',
-          nargs: 1,
-          coerce: oneText('--delimiter'),
-          describe:
-            'Record delimiter (default: newline). Delimiters and separators accept \\0, \\t and \\xNN',
-        })
-        .option('encoding', {
-          choices: ENCODINGS,
-          default: 'text' as const,
-          describe:
-            'Input encoding: text (UTF-8, or UTF-16 with a byte order mark), base64 or hex keys and values, raw bytes, ' +
-            'or a character set. A file is validated before sending, a stream as it is read',
-        })
-        .option('partition', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--partition', 0),
-          describe: 'Send to this partition, regardless of the key',
-        })
-        .option('keep-partitions', {
-          type: 'boolean',
-          default: false,
-          describe: 'With --input json: send each record to the partition in its "partition" field',
-        })
-        .option('compression', {
-          alias: 'z',
-          choices: COMPRESSIONS,
-          default: 'none' as const,
-          describe: 'Compression codec for record batches',
-        })
-        .option('acks', {
-          type: 'string',
-          choices: Object.keys(ACKS),
-          default: 'all',
-          describe: 'Required acknowledgements: all in-sync replicas (all), the leader (1) or none (0)',
-        })
-        .option('linger-ms', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--linger-ms', 0, 60_000),
-          describe: 'Maximum time to wait for a batch to fill, in milliseconds',
-        })
-        .option('batch-size', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--batch-size', 1, RECORD_BYTES_MAX),
-          describe: 'Batch size in bytes; a full batch is sent immediately',
-        })
-        .option('csv-separator', { ...csvSeparatorOption, defaultDescription: 'detected' })
-        .option('skip-lines', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--skip-lines', 0),
-          describe: 'With --input csv: skip this many lines above the header row',
-        })
-        .option('spreadsheet', {
-          type: 'boolean',
-          describe:
-            'With --input csv: remove the apostrophes that "consume --format csv" adds; --no-spreadsheet keeps them',
-        })
-        .option('backslash-escapes', {
-          type: 'boolean',
-          describe:
-            'With --input csv: read tab-separated text with escapes instead of quotes, as COPY and "mysql --batch" write it',
-        })
-        .options(cellOptions)
-        .options({
-          schema: text('--schema', 'Encode values with the latest schema of this registry subject'),
-          'key-schema': text('--key-schema', 'Encode keys with the latest schema of this subject'),
-          message: text(
-            '--message',
-            'Full name of the Protobuf message for values (default: the first in the schema)',
-          ),
-          'key-message': text('--key-message', 'Full name of the Protobuf message for keys'),
-          schemas: {
-            type: 'boolean',
-            default: false,
-            describe: 'With --input json: encode each key and value with the schema id in its row',
-          },
-          'schema-context': text(
-            '--schema-context',
-            'With --schemas: the registry context of the schema ids, such as .team',
-          ),
-          'ignore-unknown-fields': {
-            type: 'boolean',
-            default: false,
-            describe: 'Drop the fields that the schema does not declare, instead of rejecting the input',
-          },
-        })
-        .example(
-          example(
-            '$0 produce orders orders.csv --input csv --schema orders-value',
-            'Encode CSV rows with a schema',
-          ),
-        )
-        .example(example("echo 'ATL:12' | $0 produce flights --key-separator :", 'Send a record with a key'))
-        .example(
-          example(
-            '$0 consume a --exit-at-end --format json | $0 produce b --input json',
-            'Copy records with their keys, headers and timestamps',
-          ),
-        )
-        .example(
-          example('$0 produce images --input whole -H name=map.png < map.png', 'Send a file as one record'),
-        ),
-    produce,
-  );
-}
+export const produceCommand = command(
+  'produce <topic> [file]',
+  'Send each line or row of a file or standard input as a record, then print a JSON summary',
+  {
+    parameters: {
+      topic: required('The topic to write to'),
+      file: { type: 'string', describe: 'Input file (default: standard input)' },
+      input: {
+        choices: INPUT_FORMATS,
+        defaultDescription: 'lines',
+        describe:
+          'Input format: plain lines, the JSON lines of "consume --format json", the whole input as one value, or the rows of a JSON array or a CSV, Parquet or Avro container file',
+      },
+      'key-separator': text('Split each line into key and value at the first occurrence of this separator'),
+      'key-field': text('Use this JSON field or column as the key'),
+      'header-separator': text(
+        'Separator after the headers (name=value,name=value) at the start of each line',
+      ),
+      header: { ...repeated('Add a header (name=value) to every record; may be repeated'), alias: 'H' },
+      delimiter: text(
+        'Record delimiter (default: newline). Delimiters and separators accept \\0, \\t and \\xNN',
+      ),
+      encoding: {
+        choices: ENCODINGS,
+        default: 'text' as const,
+        describe:
+          'Input encoding: text (UTF-8, or UTF-16 with a byte order mark), base64 or hex keys and values, raw bytes, ' +
+          'or a character set. A file is validated before sending, a stream as it is read',
+      },
+      partition: int('Send to this partition, regardless of the key', 0),
+      'keep-partitions': flag(
+        'With --input json: send each record to the partition in its "partition" field',
+      ),
+      compression: {
+        alias: 'z',
+        choices: COMPRESSIONS,
+        default: 'none' as const,
+        describe: 'Compression codec for record batches',
+      },
+      acks: {
+        type: 'string',
+        choices: Object.keys(ACKS),
+        default: 'all',
+        describe: 'Required acknowledgements: all in-sync replicas (all), the leader (1) or none (0)',
+      },
+      'linger-ms': int('Maximum time to wait for a batch to fill, in milliseconds', 0, 60_000),
+      'batch-size': int('Batch size in bytes; a full batch is sent immediately', 1, RECORD_BYTES_MAX),
+      'csv-separator': { ...csvSeparatorOption, defaultDescription: 'detected' },
+      'skip-lines': int('With --input csv: skip this many lines above the header row', 0),
+      spreadsheet: optionalFlag(
+        'With --input csv: remove the apostrophes that "consume --format csv" adds; --no-spreadsheet keeps them',
+      ),
+      'backslash-escapes': optionalFlag(
+        'With --input csv: read tab-separated text with escapes instead of quotes, as COPY and "mysql --batch" write it',
+      ),
+      ...cellOptions,
+      schema: text('Encode values with the latest schema of this registry subject'),
+      'key-schema': text('Encode keys with the latest schema of this subject'),
+      message: text('Full name of the Protobuf message for values (default: the first in the schema)'),
+      'key-message': text('Full name of the Protobuf message for keys'),
+      schemas: flag('With --input json: encode each key and value with the schema id in its row'),
+      'schema-context': text('With --schemas: the registry context of the schema ids, such as .team'),
+      'ignore-unknown-fields': flag(
+        'Drop the fields that the schema does not declare, instead of rejecting the input',
+      ),
+    },
+    examples: {
+      'Encode CSV rows with a schema': '$0 produce orders orders.csv --input csv --schema orders-value',
+      'Send a record with a key': "echo 'ATL:12' | $0 produce flights --key-separator :",
+      'Copy records with their keys, headers and timestamps':
+        '$0 consume a --exit-at-end --format json | $0 produce b --input json',
+      'Send a file as one record': '$0 produce images --input whole -H name=map.png < map.png',
+    },
+    run: produce,
+  },
+);
 
 /**
  * Runs `produce`. It is async so that an invalid option rejects the promise, which is reported as a usage
@@ -247,4 +172,42 @@ async function produce(given: ProduceOptions): Promise<void> {
       process.stdin.destroy();
     }
   });
+}
+
+const PROGRESS_INTERVAL_MS = 200;
+const CLEAR_LINE = '\r\x1b[K';
+
+/** Shows a progress line on standard error if it is a terminal. Returns a function that removes the line. */
+function showProgress(summary: () => ProduceSummary): () => void {
+  if (!process.stderr.isTTY) return () => {};
+  const timer = setInterval(() => {
+    const { records, bytes, recordsPerSecond } = summary();
+    const mebibytes = (bytes / 1024 / 1024).toFixed(1);
+    process.stderr.write(`${CLEAR_LINE}${records} records, ${mebibytes} MiB, ${recordsPerSecond} records/s`);
+  }, PROGRESS_INTERVAL_MS);
+  return () => {
+    clearInterval(timer);
+    process.stderr.write(CLEAR_LINE);
+  };
+}
+
+/**
+ * Prints a notice with the cause on standard error when the producer has been retrying records for several
+ * seconds. Simultaneous reports from different partitions are combined into one line.
+ */
+function showWaits(producer: Pick<Producer, 'on'>): void {
+  let waits: ClientEvents['waiting'][] = [];
+  producer.on('waiting', (wait) => {
+    waits.push(wait);
+    if (waits.length === 1) setImmediate(report);
+  });
+  const report = () => {
+    const records = waits.reduce((sum, wait) => sum + wait.records, 0);
+    const seconds = Math.round(Math.max(...waits.map(({ waitedMs }) => waitedMs)) / 1000);
+    const reason = waits[0]?.error.message;
+    waits = [];
+    const line = `${records} records have waited for ${seconds} s and are still being retried: ${reason}`;
+    if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+    note(line);
+  };
 }

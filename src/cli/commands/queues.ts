@@ -1,10 +1,10 @@
-import type { Argv } from 'yargs';
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
 import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { describeNewTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, commandEdition, example, integer, NUMERIC, optional } from '../options.ts';
+import { type CommonOptions, commandEdition, int, optionalFlag, parsed } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { queueWord } from '../queue-names.ts';
 import { addCommand } from '../queues/add.ts';
@@ -16,115 +16,79 @@ import {
   ageText,
   durationOf,
   durationOption,
-  named,
   type QueueArguments,
+  queueArgument,
   withQueue,
 } from '../queues/shared.ts';
 import { trackedCommands } from '../queues/tracked.ts';
 import { UsageError } from '../run.ts';
 import { yellow } from '../style.ts';
-import { show, type WatchOptions, withWatch } from '../watch.ts';
+import { show, type WatchOptions, watchOptions } from '../watch.ts';
 
-/** Defines the `odradek queues` commands. */
-export function queuesCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('queues', 'Manage job queues, their jobs and their dead letters', (queues) => {
-    queues
-      .command(
-        'list',
-        'List queues with their job counts',
-        (command: Argv<CommonOptions>) =>
-          withWatch(command).example(example('$0 queues list --watch', 'Monitor all queues')),
-        list,
-      )
-      .command(
-        'describe <queue>',
-        "Show a queue's job counts per partition",
-        (command: Argv<CommonOptions>) =>
-          withWatch(named(command)).example(
-            example('$0 queues describe emails --json', 'Print the counts as JSON'),
-          ),
-        describe,
-      )
-      .command(
-        'create <queue>',
-        "Create a queue's topics and group configs, unless they exist",
-        withLayout,
-        create,
-      )
-      .command(
-        'retention <queue>',
-        'Set how long dead letters and finished tracked jobs are kept',
-        withRetention,
-        setRetention,
-      )
-      .command(
-        'adopt <queue>',
-        'Turn an existing topic into a queue, which deletes its records once they are finished as jobs',
-        (command: Argv<CommonOptions>) =>
-          named(command)
-            .option('priority', {
-              choices: PRIORITIES,
-              default: 'normal' as JobPriority,
-              describe: 'Adopt the topic of this priority, such as emails.high',
-            })
-            .example(example('$0 queues adopt emails', 'Adopt a topic that a Kafka producer has created')),
-        adopt,
-      )
-      .command(
-        'delete <queue>',
-        'Delete a queue that has no workers, with all of its jobs',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example('$0 queues delete emails', 'Delete a queue (there is no confirmation prompt)'),
-          ),
-        remove,
-      );
-    keysCommand(queues);
-    return deadLetterCommands(trackedCommands(delayCommands(jobCommands(addCommand(queues))))).demandCommand(
-      1,
-      'Specify a subcommand: list, describe, create, retention, adopt, delete, keys, add, jobs, job, promote, retry, pause, resume, drain, delayed, cancel, tracked, clean, dead-letters, redrive or purge',
-    );
-  });
-}
-
-const withLayout = (command: Argv<CommonOptions>) =>
-  named(command)
-    .option('partitions', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--partitions', 1),
-      describe: 'Number of partitions (default: 1)',
-    })
-    .option('replication-factor', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--replication-factor', 1),
-      describe: "Number of replicas (default: the cluster's default)",
-    })
-    .option('track', { type: 'boolean', describe: 'Also create the status topic, which tracked jobs need' })
-    .option('priorities', {
-      type: 'boolean',
-      describe: 'Also create the topics for high, low and numeric priorities',
-    })
-    .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
-
-const withRetention = (command: Argv<CommonOptions>) =>
-  named(command)
-    .option('dead-letters', {
-      type: 'string',
-      nargs: 1,
-      coerce: optional('--dead-letters', (text) =>
+export const queuesCommand = commandGroup('queues', 'Manage job queues, their jobs and their dead letters', [
+  command('list', 'List queues with their job counts', {
+    parameters: watchOptions,
+    examples: { 'Monitor all queues': '$0 queues list --watch' },
+    run: list,
+  }),
+  command('describe <queue>', "Show a queue's job counts per partition", {
+    parameters: { queue: queueArgument, ...watchOptions },
+    examples: { 'Print the counts as JSON': '$0 queues describe emails --json' },
+    run: describe,
+  }),
+  command('create <queue>', "Create a queue's topics and group configs, unless they exist", {
+    parameters: {
+      queue: queueArgument,
+      partitions: int('Number of partitions (default: 1)', 1),
+      'replication-factor': int("Number of replicas (default: the cluster's default)", 1),
+      track: optionalFlag('Also create the status topic, which tracked jobs need'),
+      priorities: optionalFlag('Also create the topics for high, low and numeric priorities'),
+    },
+    examples: { 'Prepare a queue for Java or Python workers': '$0 queues create emails --partitions 3' },
+    run: create,
+  }),
+  command('retention <queue>', 'Set how long dead letters and finished tracked jobs are kept', {
+    parameters: {
+      queue: queueArgument,
+      'dead-letters': parsed('Age at which a dead letter is deleted, such as 14d, or forever', (text) =>
         text === 'forever' ? text : durationOf('--dead-letters', text),
       ),
-      describe: 'Age at which a dead letter is deleted, such as 14d, or forever',
-    })
-    .option('finished', durationOption('--finished', 'Time for which a finished tracked job is kept'))
-    .example(
-      example(
+      finished: durationOption('Time for which a finished tracked job is kept'),
+    },
+    examples: {
+      'Delete dead letters after two weeks, including existing ones':
         '$0 queues retention emails --dead-letters 14d',
-        'Delete dead letters after two weeks, including existing ones',
-      ),
-    );
+    },
+    run: setRetention,
+  }),
+  command(
+    'adopt <queue>',
+    'Turn an existing topic into a queue, which deletes its records once they are finished as jobs',
+    {
+      parameters: {
+        queue: queueArgument,
+        priority: {
+          choices: PRIORITIES,
+          default: 'normal' as JobPriority,
+          describe: 'Adopt the topic of this priority, such as emails.high',
+        },
+      },
+      examples: { 'Adopt a topic that a Kafka producer has created': '$0 queues adopt emails' },
+      run: adopt,
+    },
+  ),
+  command('delete <queue>', 'Delete a queue that has no workers, with all of its jobs', {
+    parameters: { queue: queueArgument },
+    examples: { 'Delete a queue (there is no confirmation prompt)': '$0 queues delete emails' },
+    run: remove,
+  }),
+  keysCommand,
+  addCommand,
+  ...jobCommands,
+  ...delayCommands,
+  ...trackedCommands,
+  ...deadLetterCommands,
+]);
 
 function list(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>

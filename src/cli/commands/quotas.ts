@@ -1,8 +1,8 @@
-import type { Argv } from 'yargs';
 import type { QuotaDescription, QuotaEntity } from '../../client/node.ts';
 import { parseDouble } from '../../cluster/metadata/config-text.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, keyValues, oneText } from '../options.ts';
+import { type CommonOptions, flag, keyValues, required, text } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -16,74 +16,36 @@ interface SetOptions extends CommonOptions {
   readonly defaultIp: boolean;
 }
 
-/** Defines the commands `odradek quotas list|set`. */
-export function quotasCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('quotas', 'Manage client quotas', (quotas) =>
-    quotas
-      .command('list', 'List the quotas', (command) => command, list)
-      .command(
-        'set <quotas..>',
-        'Set quotas for a user, a client id, both, or an IP address (an empty value removes a quota)',
-        (command: Argv<CommonOptions>) =>
-          command
-            .positional('quotas', {
-              type: 'string',
-              array: true,
-              demandOption: true,
-              describe:
-                'producer_byte_rate=N, consumer_byte_rate=N (bytes/s per node), request_percentage=N, ' +
-                'controller_mutation_rate=N (partitions/s), or connection_creation_rate=N for an IP address',
-            })
-            .option('user', {
-              type: 'string',
-              nargs: 1,
-              coerce: oneText('--user'),
-              describe: 'User name',
-            })
-            .option('client-id', {
-              type: 'string',
-              nargs: 1,
-              coerce: oneText('--client-id'),
-              describe: 'Client id',
-            })
-            .option('ip', {
-              type: 'string',
-              nargs: 1,
-              coerce: oneText('--ip'),
-              describe: 'Client IP address',
-            })
-            .option('default-user', {
-              type: 'boolean',
-              default: false,
-              describe: 'Set the default for users without their own quota',
-            })
-            .option('default-client-id', {
-              type: 'boolean',
-              default: false,
-              describe: 'Set the default for client ids without their own quota',
-            })
-            .option('default-ip', {
-              type: 'boolean',
-              default: false,
-              describe: 'Set the default for IP addresses without their own quota',
-            })
-            .example(
-              example(
-                '$0 quotas set --client-id reports consumer_byte_rate=1048576',
-                'Limit a consumer to 1 MiB/s per node',
-              ),
-            )
-            .example(
-              example(
-                '$0 quotas set --default-client-id producer_byte_rate=',
-                'Remove the default producer quota',
-              ),
-            ),
-        set,
-      )
-      .demandCommand(1, 'Specify a subcommand: list or set'),
-  );
-}
+export const quotasCommand = commandGroup('quotas', 'Manage client quotas', [
+  command('list', 'List the quotas', { run: list }),
+  command(
+    'set <quotas..>',
+    'Set quotas for a user, a client id, both, or an IP address (an empty value removes a quota)',
+    {
+      parameters: {
+        quotas: {
+          ...required(
+            'producer_byte_rate=N, consumer_byte_rate=N (bytes/s per node), request_percentage=N, ' +
+              'controller_mutation_rate=N (partitions/s), or connection_creation_rate=N for an IP address',
+          ),
+          array: true,
+        },
+        user: text('User name'),
+        'client-id': text('Client id'),
+        ip: text('Client IP address'),
+        'default-user': flag('Set the default for users without their own quota'),
+        'default-client-id': flag('Set the default for client ids without their own quota'),
+        'default-ip': flag('Set the default for IP addresses without their own quota'),
+      },
+      examples: {
+        'Limit a consumer to 1 MiB/s per node':
+          '$0 quotas set --client-id reports consumer_byte_rate=1048576',
+        'Remove the default producer quota': '$0 quotas set --default-client-id producer_byte_rate=',
+      },
+      run: set,
+    },
+  ),
+]);
 
 function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {

@@ -1,6 +1,5 @@
 /** The commands that move partitions between nodes. */
 
-import type { Argv } from 'yargs';
 import { fetchMinIsrs } from '../../client/admin/min-isrs.ts';
 import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
 import { checkPlaced, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
@@ -8,9 +7,10 @@ import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../protocol/recovery/spa
 import type { PlacedPartition } from '../../protocol/scaling/layout.ts';
 import { afterMoves, assign, changeFactor } from '../../protocol/scaling/plan.ts';
 import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
+import { command } from '../command.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
-import { type CommonOptions, example, integer, NUMERIC, optional, throttleRate } from '../options.ts';
+import { type CommonOptions, flag, int, NUMERIC, parsed, required, throttleOption } from '../options.ts';
 import { note, say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -28,153 +28,87 @@ interface MoveOptions extends Options {
 
 export const REPLICAS_MAX = 100;
 
-const withPlanOptions = <T>(command: Argv<T>, defaultRate: string) =>
-  command
-    .option('dry-run', {
-      type: 'boolean',
-      default: false,
-      describe: 'Show the plan, the amount of data to copy and the estimated time, without moving anything',
-    })
-    .option('throttle', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: throttleRate,
-      describe: `Replication rate limit per node, in MiB/s (default: ${defaultRate})`,
-    });
+const planOptions = (defaultRate: string) => ({
+  'dry-run': flag(
+    'Show the plan, the amount of data to copy and the estimated time, without moving anything',
+  ),
+  throttle: throttleOption(`Replication rate limit per node, in MiB/s (default: ${defaultRate})`),
+});
 
-/** Adds the options of the commands that start an operation. */
-export const withOperationOptions = <T>(
-  command: Argv<T>,
-  defaultRate = "the node's current limit, or unlimited",
-) =>
-  withPlanOptions(command, defaultRate).option('max-disk-percent', {
-    ...NUMERIC,
-    nargs: 1,
-    coerce: integer('--max-disk-percent', 1, 100),
-    describe: 'Copy to a node only while its disk stays below this usage (default: 85)',
-  });
+/** The options of the commands that start an operation. */
+export const operationOptions = (defaultRate = "the node's current limit, or unlimited") => ({
+  ...planOptions(defaultRate),
+  'max-disk-percent': int('Copy to a node only while its disk stays below this usage (default: 85)', 1, 100),
+});
 
 export const actions = () => import('../scale/actions.ts');
 
-const withCancel = <T>(command: Argv<T>) =>
-  command.option('cancel', {
-    type: 'boolean',
-    default: false,
-    describe: 'Cancel the reassignments that are still in progress',
-  });
+const nodeArgument = { ...NUMERIC, demandOption: true, coerce: nodeId, describe: 'Node id' } as const;
+
+const cancelOption = flag('Cancel the reassignments that are still in progress');
 
 /** Defines the command `odradek topics move`. */
-export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
-  return topics.command(
-    'move <names..>',
-    'Reassign partitions or change their replication factor, without downtime',
-    (command: Argv<CommonOptions>) =>
-      withCancel(withPlanOptions(command, 'unlimited'))
-        .positional('names', {
-          type: 'string',
-          array: true,
-          demandOption: true,
-          describe: 'Topics, optionally with partitions, such as flights:0,3',
-        })
-        .option('queue', {
-          type: 'boolean',
-          default: false,
-          describe:
-            'The names are queues: move all their topics, with statuses, delayed jobs and dead letters',
-        })
-        .option('application', {
-          type: 'boolean',
-          default: false,
-          describe: 'The names are streams applications: move their changelog and repartition topics',
-        })
-        .option('to', {
-          type: 'string',
-          nargs: 1,
-          coerce: optional('--to', nodeIds),
-          describe: 'Target node ids, such as 2,3,4; leadership is assigned round-robin',
-        })
-        .option('replication-factor', {
-          ...NUMERIC,
-          nargs: 1,
-          coerce: integer('--replication-factor', 1, REPLICAS_MAX),
-          describe: 'New number of replicas per partition; nodes are chosen automatically',
-        })
-        .example(
-          example(
-            '$0 topics move flights --replication-factor 3 --dry-run',
-            'Preview a change to three replicas',
-          ),
-        )
-        .example(
-          example(
-            '$0 topics move flights:0 --to 4,2,3',
-            'Move partition 0, with node 4 as its preferred leader',
-          ),
-        )
-        .example(example('$0 topics move --queue emails --to 3,4,5', 'Move a whole queue'))
-        .example(example('$0 topics move flights --cancel', "Cancel the topic's ongoing reassignments")),
-    move,
-  );
-}
+export const moveCommand = command(
+  'move <names..>',
+  'Reassign partitions or change their replication factor, without downtime',
+  {
+    parameters: {
+      ...planOptions('unlimited'),
+      cancel: cancelOption,
+      names: { ...required('Topics, optionally with partitions, such as flights:0,3'), array: true },
+      queue: flag(
+        'The names are queues: move all their topics, with statuses, delayed jobs and dead letters',
+      ),
+      application: flag('The names are streams applications: move their changelog and repartition topics'),
+      to: parsed('Target node ids, such as 2,3,4; leadership is assigned round-robin', nodeIds),
+      'replication-factor': int(
+        'New number of replicas per partition; nodes are chosen automatically',
+        1,
+        REPLICAS_MAX,
+      ),
+    },
+    examples: {
+      'Preview a change to three replicas': '$0 topics move flights --replication-factor 3 --dry-run',
+      'Move partition 0, with node 4 as its preferred leader': '$0 topics move flights:0 --to 4,2,3',
+      'Move a whole queue': '$0 topics move --queue emails --to 3,4,5',
+      "Cancel the topic's ongoing reassignments": '$0 topics move flights --cancel',
+    },
+    run: move,
+  },
+);
 
 /** Defines the commands `odradek cluster rebalance|drain|add`. */
-export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cluster
-    .command(
-      'rebalance',
-      'Spread bytes, leaders and queues evenly over all nodes and racks, without adding replicas',
-      (command: Argv<CommonOptions>) =>
-        withCancel(withOperationOptions(command))
-          .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
-          .example(example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node')),
-      async (options) => (await actions()).rebalanceCluster(options),
-    )
-    .command(
-      'drain <node>',
-      'Move all replicas off a node and stop placing new replicas on it',
-      (command: Argv<CommonOptions>) =>
-        withCancel(withOperationOptions(command))
-          .string('node')
-          .positional('node', {
-            ...NUMERIC,
-            demandOption: true,
-            coerce: nodeId,
-            describe: 'Node id',
-          })
-          .example(example('$0 cluster drain 3', 'Prepare node 3 for decommissioning')),
-      async (options) => (await actions()).drainNode(options),
-    )
-    .command(
-      'add <node>',
-      'Undo "cluster drain" or "cluster remove" for a node (not needed for new nodes)',
-      (command: Argv<CommonOptions>) =>
-        command
-          .string('node')
-          .positional('node', {
-            ...NUMERIC,
-            demandOption: true,
-            coerce: nodeId,
-            describe: 'Node id',
-          })
-          .example(
-            example(
-              '$0 cluster add 3',
-              'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)',
-            ),
-          ),
-      undoDrain,
-    )
-    .command(
-      'unregister <node>',
-      'Remove a drained and stopped node from the cluster',
-      (command: Argv<CommonOptions>) =>
-        command
-          .string('node')
-          .positional('node', { ...NUMERIC, demandOption: true, coerce: nodeId, describe: 'Node id' })
-          .example(example('$0 cluster unregister 3', 'Stop reporting node 3 as down')),
-      unregister,
-    );
-}
+export const reassignmentCommands = [
+  command(
+    'rebalance',
+    'Spread bytes, leaders and queues evenly over all nodes and racks, without adding replicas',
+    {
+      parameters: { ...operationOptions(), cancel: cancelOption },
+      examples: {
+        'Preview the plan': '$0 cluster rebalance --dry-run',
+        'Rebalance at up to 50 MiB/s per node': '$0 cluster rebalance --throttle 50',
+      },
+      run: async (options) => (await actions()).rebalanceCluster(options),
+    },
+  ),
+  command('drain <node>', 'Move all replicas off a node and stop placing new replicas on it', {
+    parameters: { ...operationOptions(), cancel: cancelOption, node: nodeArgument },
+    examples: { 'Prepare node 3 for decommissioning': '$0 cluster drain 3' },
+    run: async (options) => (await actions()).drainNode(options),
+  }),
+  command('add <node>', 'Undo "cluster drain" or "cluster remove" for a node (not needed for new nodes)', {
+    parameters: { node: nodeArgument },
+    examples: {
+      'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)': '$0 cluster add 3',
+    },
+    run: undoDrain,
+  }),
+  command('unregister <node>', 'Remove a drained and stopped node from the cluster', {
+    parameters: { node: nodeArgument },
+    examples: { 'Stop reporting node 3 as down': '$0 cluster unregister 3' },
+    run: unregister,
+  }),
+];
 
 export function nodeId(text: unknown): number {
   if (/^\d{1,9}$/.test(String(text))) return Number(text);

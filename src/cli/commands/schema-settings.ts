@@ -1,9 +1,9 @@
-import type { Argv } from 'yargs';
 import { asError } from '../../platform/as-error.ts';
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaRegistry } from '../../schemas/serdes/registry-client.ts';
-import { type CommonOptions, example, keyValues, oneText } from '../options.ts';
+import { command } from '../command.ts';
+import { type CommonOptions, flag, keyValues, oneText, repeated } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -20,52 +20,40 @@ const JSON_FIELDS = [
 ];
 const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'];
 
-/** Defines the commands `odradek schemas config|mode`. */
-export function schemaSettingsCommands(
-  cli: Argv<CommonOptions>,
-  registryOf: RegistryOf,
-): Argv<CommonOptions> {
-  return cli
-    .command(
-      'config [subject]',
-      'Print or change the config of a subject, a context or the registry',
-      (command: Argv<CommonOptions>) =>
-        scoped(command)
-          .option('set', {
-            type: 'string',
-            array: true,
-            nargs: 1,
-            default: [] as string[],
-            describe: `field=value; an empty value removes the field. Fields: ${[...TEXT_FIELDS, ...JSON_FIELDS].join(', ')}`,
-          })
-          .example(
-            example('$0 schemas config orders --set alias=orders-value', 'Create an alias for a subject'),
-          )
-          .example(example('$0 schemas config --set normalize=true', 'Normalize schemas in all subjects')),
-      async (options) => config(await registryOf(options), options),
-    )
-    .command(
-      'mode [subject]',
-      'Print or change the mode of a subject, a context or the registry',
-      (command: Argv<CommonOptions>) =>
-        scoped(command)
-          .option('set', { type: 'string', nargs: 1, choices: MODES, describe: 'The new mode' })
-          .option('force', {
-            type: 'boolean',
-            default: false,
-            describe: 'Switch to IMPORT mode even if schemas exist',
-          })
-          .example(example('$0 schemas mode orders-value --set READONLY', 'Reject new versions')),
-      async (options) => mode(await registryOf(options), options),
-    );
-}
+const scopeArgument = {
+  type: 'string',
+  coerce: oneText('the subject'),
+  describe: 'Subject, or a context such as :.team: (default: the whole registry)',
+} as const;
 
-const scoped = (command: Argv<CommonOptions>): Argv<Scoped> =>
-  command.positional('subject', {
-    type: 'string',
-    coerce: oneText('the subject'),
-    describe: 'Subject, or a context such as :.team: (default: the whole registry)',
-  });
+/** Defines the commands `odradek schemas config|mode`. */
+export const schemaSettingsCommands = (registryOf: RegistryOf) => [
+  command('config [subject]', 'Print or change the config of a subject, a context or the registry', {
+    parameters: {
+      subject: scopeArgument,
+      set: {
+        ...repeated(
+          `field=value; an empty value removes the field. Fields: ${[...TEXT_FIELDS, ...JSON_FIELDS].join(', ')}`,
+        ),
+        default: [] as string[],
+      },
+    },
+    examples: {
+      'Create an alias for a subject': '$0 schemas config orders --set alias=orders-value',
+      'Normalize schemas in all subjects': '$0 schemas config --set normalize=true',
+    },
+    run: async (options) => config(await registryOf(options), options),
+  }),
+  command('mode [subject]', 'Print or change the mode of a subject, a context or the registry', {
+    parameters: {
+      subject: scopeArgument,
+      set: { type: 'string', nargs: 1, choices: MODES, describe: 'The new mode' },
+      force: flag('Switch to IMPORT mode even if schemas exist'),
+    },
+    examples: { 'Reject new versions': '$0 schemas mode orders-value --set READONLY' },
+    run: async (options) => mode(await registryOf(options), options),
+  }),
+];
 
 async function config(
   registry: SchemaRegistry,

@@ -1,9 +1,19 @@
-import type { Argv } from 'yargs';
 import { lineDiff } from '../../platform/text/line-diff.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaType } from '../../schemas/registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schemas/serdes/registry-client.ts';
-import { type CommonOptions, example, expandHome, integer, keyValues, NUMERIC, oneText } from '../options.ts';
+import { command, commandGroup } from '../command.ts';
+import {
+  type CommonOptions,
+  expandHome,
+  flag,
+  integer,
+  keyValues,
+  NUMERIC,
+  oneText,
+  repeated,
+  required,
+} from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { indentedJson, readSchemaFile } from '../schema-file.ts';
@@ -28,118 +38,89 @@ interface Compared extends OfSubject {
 
 const TYPES: Readonly<Record<string, SchemaType>> = { avsc: 'AVRO', proto: 'PROTOBUF', json: 'JSON' };
 
-/** Defines the command `odradek schemas` and its subcommands. */
-export function schemasCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('schemas', 'Manage schemas in the built-in schema registry', (schemas) =>
-    schemaSettingsCommands(schemas, registryOf)
-      .command('list [subject]', 'List all subjects, or the versions of a subject', ofSubject(false), list)
-      .command(
-        'show <subject> [number]',
-        'Print a schema (default: the latest version)',
-        (command: Argv<CommonOptions>) =>
-          ofSubject(true)(command).string('number').positional('number', aVersion),
-        show,
-      )
-      .command(
-        'register <subject> <file>',
-        'Register a schema if it is compatible',
-        (command: Argv<CommonOptions>) =>
-          withFile(command).example(
-            example(
-              '$0 schemas register orders-value order.avsc',
-              'Register the value schema of the topic orders',
-            ),
-          ),
-        register,
-      )
-      .command(
-        'check <subject> <file>',
-        'Check whether a schema is compatible, and list any conflicts',
-        withFile,
-        check,
-      )
-      .command(
-        'diff <subject> <from> [to]',
-        'Show the differences between two versions',
-        (command: Argv<CommonOptions>) =>
-          ofSubject(true)(command)
-            .string('from')
-            .positional('from', { ...aVersion, demandOption: true })
-            .string('to')
-            .positional('to', aVersion) as Argv<Compared>,
-        diff,
-      )
-      .command(
-        'compatibility [subject] [level]',
-        'Print or set the compatibility level',
-        (command: Argv<CommonOptions>) =>
-          ofSubject(false)(command)
-            .positional('level', {
-              type: 'string',
-              describe: 'Compatibility level, such as BACKWARD, FULL_TRANSITIVE or NONE',
-            })
-            .example(example('$0 schemas compatibility orders-value FULL', 'Set the level of one subject')),
-        compatibility,
-      )
-      .command(
-        'delete <subject> [number]',
-        'Soft-delete a subject or version; schema ids stay valid until a permanent delete',
-        (command: Argv<CommonOptions>) =>
-          ofSubject(true)(command).string('number').positional('number', aVersion).option('permanent', {
-            type: 'boolean',
-            default: false,
-            describe: 'Permanently delete a soft-deleted subject or version',
-          }),
-        remove,
-      )
-      .demandCommand(
-        1,
-        'Specify a subcommand: list, show, register, check, diff, compatibility, config, mode or delete',
-      ),
-  );
-}
-
 const aVersion = {
   ...NUMERIC,
   coerce: integer('the version', 1, 2 ** 31 - 1),
   describe: 'Version number',
 } as const;
 
-const ofSubject = (isNeeded: boolean) => (command: Argv<CommonOptions>) =>
-  command.positional('subject', {
-    type: 'string',
-    demandOption: isNeeded,
-    coerce: oneText('the subject'),
-    describe: 'Subject name, such as orders-value for the values of the topic orders',
-  }) as Argv<OfSubject>;
+const optionalSubject = {
+  type: 'string',
+  coerce: oneText('the subject'),
+  describe: 'Subject name, such as orders-value for the values of the topic orders',
+} as const;
 
-const withFile = (command: Argv<CommonOptions>) =>
-  ofSubject(true)(command)
-    .positional('file', {
-      type: 'string',
-      demandOption: true,
-      coerce: (path: unknown) => expandHome(String(path)),
-      describe: 'An .avsc, .proto or .json file',
-    })
-    .option('type', {
-      type: 'string',
-      choices: Object.values(TYPES),
-      describe: 'Schema type (default: inferred from the file extension)',
-    })
-    .option('reference', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      default: [] as string[],
-      describe: 'Reference to another schema: name=subject:version',
-    })
-    .option('metadata', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      default: [] as string[],
-      describe: 'Metadata property, as key=value (default: the properties of the latest version)',
-    }) as unknown as Argv<WithFile>;
+const requiredSubject = { ...optionalSubject, demandOption: true } as const;
+
+const fileParameters = {
+  subject: requiredSubject,
+  file: {
+    ...required('An .avsc, .proto or .json file'),
+    coerce: (path: unknown) => expandHome(String(path)),
+  },
+  type: {
+    type: 'string',
+    choices: Object.values(TYPES),
+    describe: 'Schema type (default: inferred from the file extension)',
+  },
+  reference: { ...repeated('Reference to another schema: name=subject:version'), default: [] as string[] },
+  metadata: {
+    ...repeated('Metadata property, as key=value (default: the properties of the latest version)'),
+    default: [] as string[],
+  },
+} as const;
+
+export const schemasCommand = commandGroup(
+  'schemas',
+  'Manage schemas in the built-in schema registry',
+  [
+    ...schemaSettingsCommands(registryOf),
+    command('list [subject]', 'List all subjects, or the versions of a subject', {
+      parameters: { subject: optionalSubject },
+      run: list,
+    }),
+    command('show <subject> [number]', 'Print a schema (default: the latest version)', {
+      parameters: { subject: requiredSubject, number: aVersion },
+      run: show,
+    }),
+    command('register <subject> <file>', 'Register a schema if it is compatible', {
+      parameters: fileParameters,
+      examples: {
+        'Register the value schema of the topic orders': '$0 schemas register orders-value order.avsc',
+      },
+      run: register,
+    }),
+    command('check <subject> <file>', 'Check whether a schema is compatible, and list any conflicts', {
+      parameters: fileParameters,
+      run: check,
+    }),
+    command('diff <subject> <from> [to]', 'Show the differences between two versions', {
+      parameters: { subject: requiredSubject, from: { ...aVersion, demandOption: true }, to: aVersion },
+      run: diff,
+    }),
+    command('compatibility [subject] [level]', 'Print or set the compatibility level', {
+      parameters: {
+        subject: optionalSubject,
+        level: { type: 'string', describe: 'Compatibility level, such as BACKWARD, FULL_TRANSITIVE or NONE' },
+      },
+      examples: { 'Set the level of one subject': '$0 schemas compatibility orders-value FULL' },
+      run: compatibility,
+    }),
+    command(
+      'delete <subject> [number]',
+      'Soft-delete a subject or version; schema ids stay valid until a permanent delete',
+      {
+        parameters: {
+          subject: requiredSubject,
+          number: aVersion,
+          permanent: flag('Permanently delete a soft-deleted subject or version'),
+        },
+        run: remove,
+      },
+    ),
+  ],
+  'list, show, register, check, diff, compatibility, config, mode or delete',
+);
 
 /** Returns a client for the schema registry on the bootstrap nodes. */
 async function registryOf({ bootstrap }: CommonOptions): Promise<SchemaRegistry> {

@@ -1,7 +1,7 @@
-import type { Argv } from 'yargs';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example } from '../options.ts';
+import type { CommonOptions } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 
 const PRINCIPAL = {
@@ -9,28 +9,25 @@ const PRINCIPAL = {
   describe: 'Principal, such as User:alice, User@staff:alice or User@staff:*',
 } as const;
 
-/** Defines the commands `odradek sessions list|end`. */
-export function sessionsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('sessions', 'List and end the sessions of authenticated clients', (sessions) =>
-    sessions
-      .command(
-        'list [principal]',
-        'List the authenticated connections and open HTTP requests on all nodes',
-        (command: Argv<CommonOptions>) => command.positional('principal', PRINCIPAL),
-        list,
-      )
-      .command(
-        'end <principal>',
-        'End the sessions of a principal, and revoke the tokens that it was issued so far',
-        (command: Argv<CommonOptions>) =>
-          command
-            .positional('principal', { ...PRINCIPAL, demandOption: true })
-            .example(example('$0 sessions end User@staff:alice', 'Disconnect a user of the issuer staff')),
-        end,
-      )
-      .demandCommand(1, 'Specify a subcommand: list or end'),
-  );
-}
+export const sessionsCommand = commandGroup(
+  'sessions',
+  'List and end the sessions of authenticated clients',
+  [
+    command('list [principal]', 'List the authenticated connections and open HTTP requests on all nodes', {
+      parameters: { principal: PRINCIPAL },
+      run: list,
+    }),
+    command(
+      'end <principal>',
+      'End the sessions of a principal, and revoke the tokens that it was issued so far',
+      {
+        parameters: { principal: { ...PRINCIPAL, demandOption: true } },
+        examples: { 'Disconnect a user of the issuer staff': '$0 sessions end User@staff:alice' },
+        run: end,
+      },
+    ),
+  ],
+);
 
 function list({
   bootstrap,

@@ -1,10 +1,10 @@
-import type { Argv } from 'yargs';
 import type { Odradek } from '../../client/node.ts';
 import type { SinkConfig } from '../../connectors/sinks/index.ts';
 import { kinds } from '../../connectors/sinks/kinds.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import { printableLines } from '../../platform/text/printable.ts';
+import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import {
   configOption,
@@ -15,7 +15,7 @@ import {
   withHealthCheck,
 } from '../connector.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { type CommonOptions, flag, required } from '../options.ts';
 import { registryUrl } from '../schema-values.ts';
 
 interface SinkOptions extends CommonOptions, EndpointOptions {
@@ -24,33 +24,25 @@ interface SinkOptions extends CommonOptions, EndpointOptions {
   readonly dryRun: boolean;
 }
 
-/** Defines the command `odradek sink KIND --config FILE`. */
-export function sinkCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'sink <kind>',
-    'Write the records of topics to an external store exactly once, until Ctrl-C',
-    (command: Argv<CommonOptions>) =>
-      endpointOptions(command)
-        .positional('kind', {
-          type: 'string',
-          demandOption: true,
-          choices: Object.keys(kinds),
-          describe: 'Type of the target store',
-        })
-        .option('config', {
-          ...configOption('YAML file with the topics, consumer group and target store'),
-          demandOption: true,
-        })
-        .option('dry-run', {
-          type: 'boolean',
-          default: false,
-          describe:
-            'Print what would be written up to the current end offsets, without writing or committing',
-        })
-        .example(example('$0 sink postgres --config orders.yaml', 'Write records to a PostgreSQL table')),
+export const sinkCommand = command(
+  'sink <kind>',
+  'Write the records of topics to an external store exactly once, until Ctrl-C',
+  {
+    parameters: {
+      ...endpointOptions,
+      kind: { ...required('Type of the target store'), choices: Object.keys(kinds) },
+      config: {
+        ...configOption('YAML file with the topics, consumer group and target store'),
+        demandOption: true,
+      },
+      'dry-run': flag(
+        'Print what would be written up to the current end offsets, without writing or committing',
+      ),
+    },
+    examples: { 'Write records to a PostgreSQL table': '$0 sink postgres --config orders.yaml' },
     run,
-  );
-}
+  },
+);
 
 function run(options: SinkOptions): Promise<void> {
   const { kind, config, bootstrap, dryRun } = options;

@@ -1,7 +1,7 @@
-import type { Argv } from 'yargs';
 import type { SourceConfig } from '../../connectors/sources/index.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
+import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import {
   configOption,
@@ -12,7 +12,7 @@ import {
   withHealthCheck,
 } from '../connector.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { type CommonOptions, optionalFlag, required } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -25,52 +25,41 @@ interface SourceOptions
 
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** Defines the command `odradek source KIND --config FILE`. */
-export function sourceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command(
-    'source <kind>',
-    'Copy table changes and outbox messages from a database exactly once, until Ctrl-C',
-    (command: Argv<CommonOptions>) =>
-      endpointOptions(command)
-        .positional('kind', {
-          type: 'string',
-          demandOption: true,
-          choices: ['postgres'],
-          describe: 'Type of the database',
-        })
-        .option('config', {
-          ...configOption('YAML file with the database, its tables and the outbox targets'),
-          demandOption: true,
-        })
-        .option('check', {
-          type: 'boolean',
-          conflicts: ['replay', 'resync', 'remove'],
-          describe: 'Check the settings, privileges and tables of the database, and exit',
-        })
-        .option('replay', {
-          type: 'boolean',
-          conflicts: ['resync', 'remove'],
-          describe:
-            'Accept a restored position, so that the next start delivers the retained changes, and exit',
-        })
-        .option('resync', {
-          type: 'boolean',
-          conflicts: 'remove',
-          describe: 'Accept a lost position, so that the next start takes new snapshots, and exit',
-        })
-        .option('remove', {
-          type: 'boolean',
-          describe: 'Drop the replication slot and the publication, and exit',
-        })
-        .option('outbox-sql', {
-          type: 'boolean',
-          conflicts: ['check', 'replay', 'resync', 'remove'],
-          describe: 'Print the SQL that creates the outbox table, for a migration, and exit',
-        })
-        .example(example('$0 source postgres --config shop.yaml', 'Capture changes from PostgreSQL')),
+export const sourceCommand = command(
+  'source <kind>',
+  'Copy table changes and outbox messages from a database exactly once, until Ctrl-C',
+  {
+    parameters: {
+      ...endpointOptions,
+      kind: { ...required('Type of the database'), choices: ['postgres'] },
+      config: {
+        ...configOption('YAML file with the database, its tables and the outbox targets'),
+        demandOption: true,
+      },
+      check: {
+        ...optionalFlag('Check the settings, privileges and tables of the database, and exit'),
+        conflicts: ['replay', 'resync', 'remove'],
+      },
+      replay: {
+        ...optionalFlag(
+          'Accept a restored position, so that the next start delivers the retained changes, and exit',
+        ),
+        conflicts: ['resync', 'remove'],
+      },
+      resync: {
+        ...optionalFlag('Accept a lost position, so that the next start takes new snapshots, and exit'),
+        conflicts: 'remove',
+      },
+      remove: optionalFlag('Drop the replication slot and the publication, and exit'),
+      'outbox-sql': {
+        ...optionalFlag('Print the SQL that creates the outbox table, for a migration, and exit'),
+        conflicts: ['check', 'replay', 'resync', 'remove'],
+      },
+    },
+    examples: { 'Capture changes from PostgreSQL': '$0 source postgres --config shop.yaml' },
     run,
-  );
-}
+  },
+);
 
 function run(options: SourceOptions): Promise<void> {
   const { config: file, bootstrap, json, check, replay, resync, remove, outboxSql } = options;

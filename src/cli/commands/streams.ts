@@ -1,53 +1,36 @@
-import type { Argv } from 'yargs';
 import type { Admin, StreamsGroupDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { type CommonOptions, flag, required } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
-import { show, type WatchOptions, withWatch } from '../watch.ts';
+import { show, type WatchOptions, watchOptions } from '../watch.ts';
 
 interface ApplicationOptions extends CommonOptions {
   readonly application: string;
 }
 
-/** Defines the commands `odradek streams list|describe|reset`. */
-export function streamsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('streams', 'Inspect and reset stream processing applications', (streams) =>
-    streams
-      .command(
-        'list',
-        'List stream processing applications',
-        (command) => command.example(example('$0 streams list --json', 'List the applications as JSON')),
-        list,
-      )
-      .command(
-        'describe <application>',
-        "Show an application's topology, instances, tasks and lag",
-        (command: Argv<CommonOptions>) =>
-          withWatch(named(command)).example(
-            example('$0 streams describe delays --watch', 'Monitor tasks and their lag'),
-          ),
-        describe,
-      )
-      .command(
-        'reset <application>',
-        "Delete a stopped application's state and offsets",
-        (command: Argv<CommonOptions>) =>
-          named(command)
-            .option('dry-run', {
-              type: 'boolean',
-              default: false,
-              describe: 'Show the topics without deleting anything',
-            })
-            .example(example('$0 streams reset delays', 'Start over (there is no confirmation prompt)')),
-        reset,
-      )
-      .demandCommand(1, 'Specify a subcommand: list, describe or reset'),
-  );
-}
+const applicationArgument = required('Application id');
 
-const named = (command: Argv<CommonOptions>) =>
-  command.positional('application', { type: 'string', demandOption: true, describe: 'Application id' });
+export const streamsCommand = commandGroup('streams', 'Inspect and reset stream processing applications', [
+  command('list', 'List stream processing applications', {
+    examples: { 'List the applications as JSON': '$0 streams list --json' },
+    run: list,
+  }),
+  command('describe <application>', "Show an application's topology, instances, tasks and lag", {
+    parameters: { application: applicationArgument, ...watchOptions },
+    examples: { 'Monitor tasks and their lag': '$0 streams describe delays --watch' },
+    run: describe,
+  }),
+  command('reset <application>', "Delete a stopped application's state and offsets", {
+    parameters: {
+      application: applicationArgument,
+      'dry-run': flag('Show the topics without deleting anything'),
+    },
+    examples: { 'Start over (there is no confirmation prompt)': '$0 streams reset delays' },
+    run: reset,
+  }),
+]);
 
 function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {

@@ -1,5 +1,4 @@
 import { createInterface } from 'node:readline';
-import type { Argv } from 'yargs';
 import { fetchBrokerLogs, fetchReassignments } from '../../client/admin/health/cluster-health.ts';
 import {
   countStates,
@@ -14,12 +13,13 @@ import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../..
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { surveyChange } from '../alter/survey.ts';
 import { validateChange } from '../alter/validate.ts';
+import { command, commandGroup } from '../command.ts';
 import { type Connection, describeNewTopic, explainingTopic, withConnection } from '../connection.ts';
-import { type CommonOptions, commandEdition, example, integer, keyValues, NUMERIC } from '../options.ts';
+import { type CommonOptions, commandEdition, flag, int, keyValues, repeated, required } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeCells, sizeTitles } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
-import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
+import { show, type View, type WatchOptions, watchOptions } from '../watch.ts';
 import { acceptLossCommand } from './accept-loss.ts';
 import { deleteRecordsCommand } from './delete-records.ts';
 import { electLeadersCommand } from './elect-leaders.ts';
@@ -35,116 +35,83 @@ interface TopicOptions extends CommonOptions {
 const PARTITIONS_MAX = 10_000;
 const REPLICAS_MAX = 100;
 
-/** Defines the command `odradek topics` and its subcommands. */
-export function topicsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
-    acceptLossCommand(electLeadersCommand(deleteRecordsCommand(moveCommand(topics))))
-      .command(
-        'create <name>',
-        'Create a topic',
-        (command: Argv<CommonOptions>) =>
-          withConfig(withPartitions(named(command), 'Number of partitions'))
-            .option('replication-factor', {
-              ...NUMERIC,
-              nargs: 1,
-              coerce: integer('--replication-factor', 1, REPLICAS_MAX),
-              describe: "Number of replicas per partition (default: the cluster's default)",
-            })
-            .example(
-              example(
-                '$0 topics create flights --partitions 6 --replication-factor 3',
-                'Create six partitions with three replicas each',
-              ),
-            )
-            .example(
-              example(
-                '$0 topics create audit --config retention.ms=-1 --config min.insync.replicas=2',
-                'Create a topic with custom configs',
-              ),
-            ),
-        create,
-      )
-      .command(
-        'list',
-        'List the topics with their size and health',
-        (command) =>
-          command.example(
-            example('$0 topics list --json | jq \'.[] | select(.health != "ok")\'', 'List unhealthy topics'),
-          ),
-        list,
-      )
-      .command(
-        'describe <name>',
-        "Show a topic's configs, leaders, replicas, lag and offsets, unhealthy partitions first",
-        (command: Argv<CommonOptions>) =>
-          withWatch(named(command))
-            .option('configs', {
-              type: 'boolean',
-              default: false,
-              describe: 'Include configs that have their default value',
-            })
-            .example(example('$0 topics describe flights --watch', 'Watch a replica catch up')),
-        describe,
-      )
-      .command(
-        'alter <name>',
-        'Add partitions or set configs (an empty value resets a config)',
-        (command: Argv<CommonOptions>) =>
-          withConfig(withPartitions(named(command), 'New total number of partitions'))
-            .option('dry-run', {
-              type: 'boolean',
-              default: false,
-              describe:
-                'Only validate the change, and list the applications, tables and sinks that it would harm',
-            })
-            .option('yes', {
-              type: 'boolean',
-              default: false,
-              describe: 'Accept that harm; required in a script that has an edition',
-            })
-            .example(
-              example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12'),
-            )
-            .example(
-              example('$0 topics alter flights --config retention.ms=', 'Reset a config to its default'),
-            ),
-        alter,
-      )
-      .command(
-        'delete <name>',
-        'Delete a topic and all of its records',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example('$0 topics delete flights', 'Delete a topic (there is no confirmation prompt)'),
-          ),
-        remove,
-      )
-      .demandCommand(
-        1,
-        'Specify a subcommand: create, list, describe, alter, move, elect-leaders, delete, delete-records or accept-loss',
-      ),
-  );
-}
+const topicArgument = required('Topic name');
 
-const named = (command: Argv<CommonOptions>) =>
-  command.positional('name', { type: 'string', demandOption: true, describe: 'Topic name' });
+const partitionsOption = (describe: string) => int(describe, 1, PARTITIONS_MAX);
 
-const withPartitions = <T>(command: Argv<T>, describe: string) =>
-  command.option('partitions', {
-    ...NUMERIC,
-    nargs: 1,
-    coerce: integer('--partitions', 1, PARTITIONS_MAX),
-    describe,
-  });
+const configOption = {
+  ...repeated('Topic config, such as retention.ms=3600000; may be repeated'),
+  default: [] as string[],
+};
 
-const withConfig = <T>(command: Argv<T>) =>
-  command.option('config', {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    default: [] as string[],
-    describe: 'Topic config, such as retention.ms=3600000; may be repeated',
-  });
+export const topicsCommand = commandGroup(
+  'topics',
+  'Create, list, describe, alter, move and delete topics',
+  [
+    moveCommand,
+    deleteRecordsCommand,
+    electLeadersCommand,
+    acceptLossCommand,
+    command('create <name>', 'Create a topic', {
+      parameters: {
+        name: topicArgument,
+        partitions: partitionsOption('Number of partitions'),
+        config: configOption,
+        'replication-factor': int(
+          "Number of replicas per partition (default: the cluster's default)",
+          1,
+          REPLICAS_MAX,
+        ),
+      },
+      examples: {
+        'Create six partitions with three replicas each':
+          '$0 topics create flights --partitions 6 --replication-factor 3',
+        'Create a topic with custom configs':
+          '$0 topics create audit --config retention.ms=-1 --config min.insync.replicas=2',
+      },
+      run: create,
+    }),
+    command('list', 'List the topics with their size and health', {
+      examples: { 'List unhealthy topics': '$0 topics list --json | jq \'.[] | select(.health != "ok")\'' },
+      run: list,
+    }),
+    command(
+      'describe <name>',
+      "Show a topic's configs, leaders, replicas, lag and offsets, unhealthy partitions first",
+      {
+        parameters: {
+          name: topicArgument,
+          ...watchOptions,
+          configs: flag('Include configs that have their default value'),
+        },
+        examples: { 'Watch a replica catch up': '$0 topics describe flights --watch' },
+        run: describe,
+      },
+    ),
+    command('alter <name>', 'Add partitions or set configs (an empty value resets a config)', {
+      parameters: {
+        name: topicArgument,
+        partitions: partitionsOption('New total number of partitions'),
+        config: configOption,
+        'dry-run': flag(
+          'Only validate the change, and list the applications, tables and sinks that it would harm',
+        ),
+        yes: flag('Accept that harm; required in a script that has an edition'),
+      },
+      examples: {
+        'Increase the number of partitions to 12': '$0 topics alter flights --partitions 12',
+        'Reset a config to its default': '$0 topics alter flights --config retention.ms=',
+      },
+      run: alter,
+    }),
+    command('delete <name>', 'Delete a topic and all of its records', {
+      parameters: { name: topicArgument },
+      examples: { 'Delete a topic (there is no confirmation prompt)': '$0 topics delete flights' },
+      run: remove,
+    }),
+  ],
+  'create, list, describe, alter, move, elect-leaders, delete, delete-records or accept-loss',
+);
 
 function create({ name, partitions, replicationFactor, config, ...common }: TopicOptions): Promise<void> {
   const topic: NewTopic = {

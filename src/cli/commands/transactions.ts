@@ -1,56 +1,37 @@
-import type { Argv } from 'yargs';
 import type { Admin, TransactionDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { type CommonOptions, flag, required } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 
 interface TransactionOptions extends CommonOptions {
   readonly id: string;
 }
 
-/** Defines the commands `odradek transactions list|describe|abort`. */
-export function transactionsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('transactions', 'List, describe and abort transactions', (transactions) =>
-    transactions
-      .command(
-        'list',
-        'List the transactional ids, with the state of their last transaction',
-        (command: Argv<CommonOptions>) =>
-          command
-            .option('open', { type: 'boolean', default: false, describe: 'List only open transactions' })
-            .example(
-              example(
-                '$0 transactions list --open',
-                'Find transactions that may block read_committed consumers',
-              ),
-            ),
-        list,
-      )
-      .command(
-        'describe <id>',
-        'Show the producer of a transactional id and the partitions of its open transaction',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example('$0 transactions describe payments', 'Describe the transactional id payments'),
-          ),
-        describe,
-      )
-      .command(
-        'abort <id>',
-        'Abort an open transaction, and fence its producer',
-        (command: Argv<CommonOptions>) =>
-          named(command).example(
-            example('$0 transactions abort payments', 'Abort a transaction without waiting for its timeout'),
-          ),
-        abort,
-      )
-      .demandCommand(1, 'Specify a subcommand: list, describe or abort'),
-  );
-}
+const idArgument = required('Transactional id');
 
-const named = (command: Argv<CommonOptions>) =>
-  command.positional('id', { type: 'string', demandOption: true, describe: 'Transactional id' });
+export const transactionsCommand = commandGroup('transactions', 'List, describe and abort transactions', [
+  command('list', 'List the transactional ids, with the state of their last transaction', {
+    parameters: { open: flag('List only open transactions') },
+    examples: { 'Find transactions that may block read_committed consumers': '$0 transactions list --open' },
+    run: list,
+  }),
+  command(
+    'describe <id>',
+    'Show the producer of a transactional id and the partitions of its open transaction',
+    {
+      parameters: { id: idArgument },
+      examples: { 'Describe the transactional id payments': '$0 transactions describe payments' },
+      run: describe,
+    },
+  ),
+  command('abort <id>', 'Abort an open transaction, and fence its producer', {
+    parameters: { id: idArgument },
+    examples: { 'Abort a transaction without waiting for its timeout': '$0 transactions abort payments' },
+    run: abort,
+  }),
+]);
 
 function list({ bootstrap, json, open }: CommonOptions & { readonly open: boolean }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {

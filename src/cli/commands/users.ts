@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import type { Argv } from 'yargs';
 import { printable } from '../../platform/text/printable.ts';
 import { describeUser, warnAfterRemoval, warnAfterSet } from '../access-warnings.ts';
+import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { type CommonOptions, flag, required } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -18,56 +18,33 @@ interface PasswordOptions extends UserOptions {
 
 const PASSWORD_BYTES = 18;
 
-/** Defines the commands `odradek users list|set|rotate|revoke|remove`. */
-export function usersCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
-  return cli.command('users', 'Manage users and passwords for SASL authentication', (users) =>
-    users
-      .command('list', 'List the users', (command: Argv<CommonOptions>) => command, list)
-      .command(
-        'set <name>',
-        'Create a user or change a password; by default, generates and prints a password',
-        (command: Argv<CommonOptions>) =>
-          withPassword(command).example(
-            example('$0 users set alice', 'Generate and print a new password for alice'),
-          ),
-        (options: PasswordOptions) => set(options, false),
-      )
-      .command(
-        'rotate <name>',
-        'Add a second password; the old one stays valid until "users revoke"',
-        (command: Argv<CommonOptions>) => withPassword(command),
-        (options: PasswordOptions) => set(options, true),
-      )
-      .command(
-        'revoke <name>',
-        'Revoke the old password of a rotation, and end its sessions',
-        (command: Argv<CommonOptions>) =>
-          named(command).option('new', {
-            type: 'boolean',
-            default: false,
-            describe: 'Revoke the new password instead',
-          }),
-        revoke,
-      )
-      .command(
-        'remove <name>',
-        'Remove a user, and end its sessions',
-        (command: Argv<CommonOptions>) => named(command),
-        remove,
-      )
-      .demandCommand(1, 'Specify a subcommand: list, set, rotate, revoke or remove'),
-  );
-}
+const userArgument = required('User name, such as alice');
 
-const named = (command: Argv<CommonOptions>) =>
-  command.positional('name', { type: 'string', demandOption: true, describe: 'User name, such as alice' });
+const passwordParameters = {
+  name: userArgument,
+  'password-stdin': flag('Read the password from the first line of standard input'),
+};
 
-const withPassword = (command: Argv<CommonOptions>) =>
-  named(command).option('password-stdin', {
-    type: 'boolean',
-    default: false,
-    describe: 'Read the password from the first line of standard input',
-  });
+export const usersCommand = commandGroup('users', 'Manage users and passwords for SASL authentication', [
+  command('list', 'List the users', { run: list }),
+  command('set <name>', 'Create a user or change a password; by default, generates and prints a password', {
+    parameters: passwordParameters,
+    examples: { 'Generate and print a new password for alice': '$0 users set alice' },
+    run: (options: PasswordOptions) => set(options, false),
+  }),
+  command('rotate <name>', 'Add a second password; the old one stays valid until "users revoke"', {
+    parameters: passwordParameters,
+    run: (options: PasswordOptions) => set(options, true),
+  }),
+  command('revoke <name>', 'Revoke the old password of a rotation, and end its sessions', {
+    parameters: { name: userArgument, new: flag('Revoke the new password instead') },
+    run: revoke,
+  }),
+  command('remove <name>', 'Remove a user, and end its sessions', {
+    parameters: { name: userArgument },
+    run: remove,
+  }),
+]);
 
 function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {

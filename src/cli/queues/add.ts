@@ -1,51 +1,32 @@
-import type { Argv } from 'yargs';
 import type { JobPriority } from '../../client/node.ts';
 import { PRIORITIES } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
-import { type CommonOptions, example, integer, keyValues, NUMERIC, oneText, optional } from '../options.ts';
+import { command } from '../command.ts';
+import { flag, int, keyValues, parsed, repeated, required, text } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
-import { durationOption, named, type QueueArguments, rawQueue, withQueue } from './shared.ts';
+import { durationOption, type QueueArguments, queueArgument, rawQueue, withQueue } from './shared.ts';
 
 /** Defines the command `odradek queues add`. */
-export function addCommand(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues.command('add <queue> <value>', 'Add a job to an existing queue', withJob, add);
-}
-
-const text = (name: string, describe: string) =>
-  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
-
-const withJob = (command: Argv<CommonOptions>) =>
-  named(command)
-    .positional('value', { type: 'string', demandOption: true, describe: "The job's data, as JSON" })
-    .option('text', { type: 'boolean', default: false, describe: 'Accept a value that is not JSON' })
-    .option('job-id', text('--job-id', 'Track the job under this id'))
-    .option('key', text('--key', 'Key that selects the partition'))
-    .option('header', {
-      alias: 'H',
-      type: 'string',
-      array: true,
-      nargs: 1,
-      describe: 'Add a header (name=value); may be repeated',
-    })
-    .option('delay', durationOption('--delay', 'Time until the job enters the queue'))
-    .option('priority', {
-      type: 'string',
-      nargs: 1,
-      coerce: optional('--priority', (given) => `${priorityOf(given)}`),
-      describe: 'high, normal, low, or a number, of which the lowest runs first (default: normal)',
-    })
-    .option('attempts', {
-      ...NUMERIC,
-      nargs: 1,
-      coerce: integer('--attempts', 1),
-      describe: "Number of attempts (default: the queue's)",
-    })
-    .option(
-      'backoff',
-      durationOption('--backoff', "Fixed time between attempts, instead of the queue's backoff"),
-    )
-    .example(example(`$0 queues add emails '{"to":"ada@example.org"}' --delay 10m`, 'Add a delayed job'));
+export const addCommand = command('add <queue> <value>', 'Add a job to an existing queue', {
+  parameters: {
+    queue: queueArgument,
+    value: required("The job's data, as JSON"),
+    text: flag('Accept a value that is not JSON'),
+    'job-id': text('Track the job under this id'),
+    key: text('Key that selects the partition'),
+    header: { ...repeated('Add a header (name=value); may be repeated'), alias: 'H' },
+    delay: durationOption('Time until the job enters the queue'),
+    priority: parsed(
+      'high, normal, low, or a number, of which the lowest runs first (default: normal)',
+      (given) => `${priorityOf(given)}`,
+    ),
+    attempts: int("Number of attempts (default: the queue's)", 1),
+    backoff: durationOption("Fixed time between attempts, instead of the queue's backoff"),
+  },
+  examples: { 'Add a delayed job': `$0 queues add emails '{"to":"ada@example.org"}' --delay 10m` },
+  run: add,
+});
 
 function priorityOf(given: string): JobPriority | number {
   const priority = /^\d{1,10}$/.test(given) ? Number(given) : PRIORITIES.find((each) => each === given);

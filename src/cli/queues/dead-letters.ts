@@ -1,4 +1,3 @@
-import type { Argv } from 'yargs';
 import type {
   Admin,
   DeadLetterFilter,
@@ -6,8 +5,9 @@ import type {
   RemovedDeadLetters,
 } from '../../client/node.ts';
 import { printableJson } from '../../platform/text/printable.ts';
+import { command } from '../command.ts';
 import { interruption } from '../interrupt.ts';
-import { type CommonOptions, example, optional } from '../options.ts';
+import { flag, parsed, repeated } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import {
@@ -17,9 +17,9 @@ import {
   LIMIT,
   LIMIT_MAX,
   limitOption,
-  named,
   noteClaimable,
   type QueueArguments,
+  queueArgument,
   timeText,
   valueText,
   withQueue,
@@ -36,88 +36,60 @@ interface FilterArguments extends QueueArguments {
   readonly olderThan: number | undefined;
 }
 
-/** Defines the commands `odradek queues dead-letters|redrive|purge`. */
-export function deadLetterCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues
-    .command('dead-letters <queue>', 'List dead letters with their errors, oldest first', withPaging, list)
-    .command(
-      'redrive <queue>',
-      'Move dead letters back into their queue',
-      (command: Argv<CommonOptions>) =>
-        withSelection(command)
-          .example(
-            example(
-              '$0 queues redrive emails --error ETIMEDOUT',
-              'Retry the jobs that failed with one error',
-            ),
-          )
-          .example(example('$0 queues redrive emails --position 0:17 --position 0:21', 'Retry two jobs')),
-      (options) => remove('redrive', options),
-    )
-    .command(
-      'purge <queue>',
-      'Permanently discard dead letters',
-      (command: Argv<CommonOptions>) =>
-        withSelection(command).example(
-          example(
-            '$0 queues purge emails --all',
-            'Discard all dead letters (there is no confirmation prompt)',
-          ),
-        ),
-      (options) => remove('purge', options),
-    );
-}
-
-const position = (name: string) => (text: string) => {
-  if (/^(\d+:\d+$|job:\d+:.|more:)/.test(text)) return text;
-  throw new UsageError(`${name} must be partition:offset, such as 0:17, not "${text}"`);
+const filterOptions = {
+  queue: queueArgument,
+  position: {
+    ...repeated('Select the dead letter at this position, such as 0:17; may be repeated'),
+    coerce: (texts: string[], name: string) => texts.map((text) => position(text, name)),
+  },
+  id: repeated('Select this job id; may be repeated'),
+  error: parsed('Select the dead letters whose error contains this text', (text) => {
+    if (text === '') throw new UsageError('--error must not be empty');
+    return text;
+  }),
+  'older-than': durationOption('Select the dead letters of at least this age'),
 };
 
-const withFilter = (command: Argv<CommonOptions>) =>
-  named(command)
-    .option('position', {
-      type: 'string',
-      array: true,
-      nargs: 1,
-      coerce: (texts: string[]) => texts.map(position('--position')),
-      describe: 'Select the dead letter at this position, such as 0:17; may be repeated',
-    })
-    .option('id', { type: 'string', array: true, nargs: 1, describe: 'Select this job id; may be repeated' })
-    .option('error', {
-      type: 'string',
-      nargs: 1,
-      coerce: optional('--error', (text) => {
-        if (text === '') throw new UsageError('--error must not be empty');
-        return text;
-      }),
-      describe: 'Select the dead letters whose error contains this text',
-    })
-    .option('older-than', durationOption('--older-than', 'Select the dead letters of at least this age'));
+const selectionOptions = {
+  ...filterOptions,
+  all: flag('Select all dead letters'),
+  'dry-run': flag('Count the selection without changing anything'),
+};
 
-const withPaging = (command: Argv<CommonOptions>) =>
-  withFilter(command)
-    .option('limit', limitOption)
-    .option('from', {
-      type: 'string',
-      nargs: 1,
-      coerce: optional('--from', position('--from')),
-      describe: 'Start at this position',
-    })
-    .example(
-      example(
-        '$0 queues dead-letters emails --id welcome-ada --json',
-        'Show the full error and payload of a job',
-      ),
-    );
+/** Defines the commands `odradek queues dead-letters|redrive|purge`. */
+export const deadLetterCommands = [
+  command('dead-letters <queue>', 'List dead letters with their errors, oldest first', {
+    parameters: {
+      ...filterOptions,
+      limit: limitOption,
+      from: parsed('Start at this position', position),
+    },
+    examples: {
+      'Show the full error and payload of a job': '$0 queues dead-letters emails --id welcome-ada --json',
+    },
+    run: list,
+  }),
+  command('redrive <queue>', 'Move dead letters back into their queue', {
+    parameters: selectionOptions,
+    examples: {
+      'Retry the jobs that failed with one error': '$0 queues redrive emails --error ETIMEDOUT',
+      'Retry two jobs': '$0 queues redrive emails --position 0:17 --position 0:21',
+    },
+    run: (options) => remove('redrive', options),
+  }),
+  command('purge <queue>', 'Permanently discard dead letters', {
+    parameters: selectionOptions,
+    examples: {
+      'Discard all dead letters (there is no confirmation prompt)': '$0 queues purge emails --all',
+    },
+    run: (options) => remove('purge', options),
+  }),
+];
 
-const withSelection = (command: Argv<CommonOptions>) =>
-  withFilter(command)
-    .option('all', { type: 'boolean', default: false, describe: 'Select all dead letters' })
-    .option('dry-run', {
-      type: 'boolean',
-      default: false,
-      describe: 'Count the selection without changing anything',
-    });
+function position(text: string, name: string): string {
+  if (/^(\d+:\d+$|job:\d+:.|more:)/.test(text)) return text;
+  throw new UsageError(`${name} must be partition:offset, such as 0:17, not "${text}"`);
+}
 
 const filterOf = ({ position: positions, id: ids, error, olderThan }: FilterArguments): DeadLetterFilter => ({
   positions,

@@ -1,16 +1,16 @@
-import type { Argv } from 'yargs';
 import type { DelayedJob, JobSchedule } from '../../client/node.ts';
 import { printable, printableJson } from '../../platform/text/printable.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { command } from '../command.ts';
+import { flag, required } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { queueWord } from '../queue-names.ts';
 import {
   jobJson,
   LIMIT,
   limitOption,
-  named,
   noteClaimable,
   type QueueArguments,
+  queueArgument,
   rawQueue,
   timeText,
   valueText,
@@ -20,37 +20,26 @@ import {
 type Entry = DelayedJob<Uint8Array> & Partial<JobSchedule<Uint8Array>>;
 
 /** Defines the commands `odradek queues delayed|cancel`. */
-export function delayCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues
-    .command(
-      'delayed <queue>',
-      'List the delayed jobs or schedules that are due next',
-      (command: Argv<CommonOptions>) =>
-        named(command)
-          .option('schedules', {
-            type: 'boolean',
-            default: false,
-            describe: 'List schedules instead of jobs',
-          })
-          .option('limit', limitOption)
-          .example(example('$0 queues delayed emails --schedules', 'Show the next tick of each schedule')),
-      list,
-    )
-    .command(
-      'cancel <queue> <id>',
-      'Cancel an unfinished job or remove a schedule',
-      (command: Argv<CommonOptions>) =>
-        named(command)
-          .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job or schedule' })
-          .option('schedule', {
-            type: 'boolean',
-            default: false,
-            describe: 'Remove the schedule with this id',
-          })
-          .example(example('$0 queues cancel emails welcome-ada', 'Cancel a job')),
-      cancel,
-    );
-}
+export const delayCommands = [
+  command('delayed <queue>', 'List the delayed jobs or schedules that are due next', {
+    parameters: {
+      queue: queueArgument,
+      schedules: flag('List schedules instead of jobs'),
+      limit: limitOption,
+    },
+    examples: { 'Show the next tick of each schedule': '$0 queues delayed emails --schedules' },
+    run: list,
+  }),
+  command('cancel <queue> <id>', 'Cancel an unfinished job or remove a schedule', {
+    parameters: {
+      queue: queueArgument,
+      id: required('Id of the job or schedule'),
+      schedule: flag('Remove the schedule with this id'),
+    },
+    examples: { 'Cancel a job': '$0 queues cancel emails welcome-ada' },
+    run: cancel,
+  }),
+];
 
 function list(
   options: QueueArguments & { readonly schedules: boolean; readonly limit: number | undefined },

@@ -1,11 +1,11 @@
-import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
 import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { lastStackOf, nameOf, withoutLog } from '../../client/queue/tracking/job-details.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { command } from '../command.ts';
+import { flag, required } from '../options.ts';
 import { type Cell, note, say, sayJson, table } from '../output.ts';
 import { bytesAsJson, utf8Text } from '../record-json.ts';
 import {
@@ -14,9 +14,9 @@ import {
   jobJson,
   LIMIT,
   limitOption,
-  named,
   noteClaimable,
   type QueueArguments,
+  queueArgument,
   rawQueue,
   recordJson,
   timeText,
@@ -27,73 +27,51 @@ import {
 const STATES = ['waiting', 'running', 'retrying'] as const;
 const NAME_WIDTH = 10;
 
+const jobArguments = { queue: queueArgument, id: required('Id of the job') };
+
 /** Defines the commands `odradek queues jobs|job|promote|retry|pause|resume|drain`. */
-export function jobCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues
-    .command('jobs <queue>', 'List waiting, running and retrying jobs', withPaging, list)
-    .command(
-      'job <queue> <id>',
-      'Show one job with its state, value, options, progress, result or error',
-      (command: Argv<CommonOptions>) =>
-        withId(command).example(example('$0 queues job emails welcome-ada', 'Find out what became of a job')),
-      show,
-    )
-    .command(
-      'promote <queue> <id>',
-      'Move a delayed job into its queue now',
-      (command: Argv<CommonOptions>) =>
-        withId(command).example(
-          example('$0 queues promote emails welcome-ada', 'End a delay or a long backoff'),
-        ),
-      (options) => advance('promote', options),
-    )
-    .command(
-      'retry <queue> <id>',
-      'Run a dead letter or a finished tracked job again',
-      (command: Argv<CommonOptions>) =>
-        withId(command).example(
-          example('$0 queues retry emails welcome-ada', 'Start again with the first attempt'),
-        ),
-      (options) => advance('retry', options),
-    )
-    .command(
-      'pause <queue>',
-      'Stop all workers from starting jobs',
-      (command: Argv<CommonOptions>) =>
-        named(command).example(
-          example('$0 queues pause emails', 'Let running jobs finish, and start no others'),
-        ),
-      (options) => setPaused(options, true),
-    )
-    .command(
-      'resume <queue>',
-      'Let the workers of a paused queue start jobs again',
-      (command: Argv<CommonOptions>) =>
-        named(command).example(example('$0 queues resume emails', 'End a pause')),
-      (options) => setPaused(options, false),
-    )
-    .command(
-      'drain <queue>',
-      'Permanently discard the jobs that wait for a worker or a retry',
-      (command: Argv<CommonOptions>) =>
-        named(command)
-          .option('delayed', { type: 'boolean', default: false, describe: 'Also discard delayed jobs' })
-          .example(
-            example('$0 queues drain emails', 'Discard the backlog (there is no confirmation prompt)'),
-          ),
-      drain,
-    );
-}
-
-const withId = (command: Argv<CommonOptions>) =>
-  named(command).positional('id', { type: 'string', demandOption: true, describe: 'Id of the job' });
-
-const withPaging = (command: Argv<CommonOptions>) =>
-  named(command)
-    .option('state', { choices: STATES, describe: 'List only the jobs in this state' })
-    .option('limit', limitOption)
-    .option('from', { type: 'string', nargs: 1, describe: 'Start at this position' })
-    .example(example('$0 queues jobs emails --state running', 'Show what the workers are doing'));
+export const jobCommands = [
+  command('jobs <queue>', 'List waiting, running and retrying jobs', {
+    parameters: {
+      queue: queueArgument,
+      state: { choices: STATES, describe: 'List only the jobs in this state' },
+      limit: limitOption,
+      from: { type: 'string', nargs: 1, describe: 'Start at this position' },
+    },
+    examples: { 'Show what the workers are doing': '$0 queues jobs emails --state running' },
+    run: list,
+  }),
+  command('job <queue> <id>', 'Show one job with its state, value, options, progress, result or error', {
+    parameters: jobArguments,
+    examples: { 'Find out what became of a job': '$0 queues job emails welcome-ada' },
+    run: show,
+  }),
+  command('promote <queue> <id>', 'Move a delayed job into its queue now', {
+    parameters: jobArguments,
+    examples: { 'End a delay or a long backoff': '$0 queues promote emails welcome-ada' },
+    run: (options) => advance('promote', options),
+  }),
+  command('retry <queue> <id>', 'Run a dead letter or a finished tracked job again', {
+    parameters: jobArguments,
+    examples: { 'Start again with the first attempt': '$0 queues retry emails welcome-ada' },
+    run: (options) => advance('retry', options),
+  }),
+  command('pause <queue>', 'Stop all workers from starting jobs', {
+    parameters: { queue: queueArgument },
+    examples: { 'Let running jobs finish, and start no others': '$0 queues pause emails' },
+    run: (options) => setPaused(options, true),
+  }),
+  command('resume <queue>', 'Let the workers of a paused queue start jobs again', {
+    parameters: { queue: queueArgument },
+    examples: { 'End a pause': '$0 queues resume emails' },
+    run: (options) => setPaused(options, false),
+  }),
+  command('drain <queue>', 'Permanently discard the jobs that wait for a worker or a retry', {
+    parameters: { queue: queueArgument, delayed: flag('Also discard delayed jobs') },
+    examples: { 'Discard the backlog (there is no confirmation prompt)': '$0 queues drain emails' },
+    run: drain,
+  }),
+];
 
 interface ListArguments extends QueueArguments {
   readonly state: ListedJobState['state'] | undefined;

@@ -1,32 +1,30 @@
-import type { Argv } from 'yargs';
 import { LISTED_KEYS_MAX } from '../../protocol/messages/list-share-keys.ts';
 import { printJson } from '../../values/json.ts';
-import { type CommonOptions, example, integer } from '../options.ts';
+import { command } from '../command.ts';
+import { int } from '../options.ts';
 import { table } from '../output.ts';
 import { bytesAsJson } from '../record-json.ts';
 import { yellow } from '../style.ts';
-import { show, type WatchOptions, withWatch } from '../watch.ts';
-import { limitOption, named, type QueueArguments, timeText, valueText, withQueue } from './shared.ts';
+import { show, type WatchOptions, watchOptions } from '../watch.ts';
+import { type QueueArguments, queueArgument, timeText, valueText, withQueue } from './shared.ts';
 
 const INEXACT =
   'The counts are approximate: they lack jobs that are not indexed yet, or include cancelled ones.';
 
 /** Defines the command `odradek queues keys`. */
-export function keysCommand(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues.command(
-    'keys <queue>',
-    'List the keys with the largest backlogs in a queue with fairness',
-    (command: Argv<CommonOptions>) =>
-      withWatch(named(command))
-        .option('limit', {
-          ...limitOption,
-          coerce: integer('--limit', 1, LISTED_KEYS_MAX),
-          describe: 'Maximum number of keys to list (default: 20)',
-        })
-        .example(example('$0 queues keys reports --limit 5', 'Find the five tenants with the most jobs')),
-    list,
-  );
-}
+export const keysCommand = command(
+  'keys <queue>',
+  'List the keys with the largest backlogs in a queue with fairness',
+  {
+    parameters: {
+      queue: queueArgument,
+      ...watchOptions,
+      limit: int('Maximum number of keys to list (default: 20)', 1, LISTED_KEYS_MAX),
+    },
+    examples: { 'Find the five tenants with the most jobs': '$0 queues keys reports --limit 5' },
+    run: list,
+  },
+);
 
 function list(
   options: QueueArguments & WatchOptions & { readonly limit: number | undefined },

@@ -1,6 +1,5 @@
 /** The argument and the output formats that the `odradek queues` commands share. */
 
-import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
 import { displayQueueName, parseQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
@@ -8,7 +7,7 @@ import { bytes } from '../../client/serde.ts';
 import { EDITION } from '../../platform/editions.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { type CommonOptions, commandEdition, integer, NUMERIC, optional } from '../options.ts';
+import { type CommonOptions, commandEdition, int, parsed, required } from '../options.ts';
 import { note } from '../output.ts';
 import { queueWord } from '../queue-names.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
@@ -18,13 +17,10 @@ export interface QueueArguments extends CommonOptions {
   readonly queue: string;
 }
 
-export const named = (command: Argv<CommonOptions>) =>
-  command.positional('queue', {
-    type: 'string',
-    demandOption: true,
-    coerce: parseQueueName,
-    describe: "Queue name, or BullMQ's name or prefix:name",
-  });
+export const queueArgument = {
+  ...required("Queue name, or BullMQ's name or prefix:name"),
+  coerce: parseQueueName,
+};
 
 /** Connects and checks that the queue exists, so that a misspelled name does not look like an empty queue. */
 export function withQueue(
@@ -52,22 +48,12 @@ export function durationOf(name: string, text: string): number {
   throw new UsageError(`${name} must be a duration, such as 30s, 90m, 1h30m or 7d, not "${text}"`);
 }
 
-export const durationOption = (name: string, describe: string) =>
-  ({
-    type: 'string',
-    nargs: 1,
-    coerce: optional(name, (text) => durationOf(name, text)),
-    describe: `${describe}, such as 30s or 7d`,
-  }) as const;
+export const durationOption = (describe: string) =>
+  parsed(`${describe}, such as 30s or 7d`, (given, name) => durationOf(name, given));
 
 export const LIMIT = 50;
 export const LIMIT_MAX = 1000;
-export const limitOption = {
-  ...NUMERIC,
-  nargs: 1,
-  coerce: integer('--limit', 1, LIMIT_MAX),
-  describe: `Maximum number of entries to list (default: ${LIMIT})`,
-} as const;
+export const limitOption = int(`Maximum number of entries to list (default: ${LIMIT})`, 1, LIMIT_MAX);
 
 /** Formats a job as JSON, with its key, value and headers in the same form as in `odradek consume`. */
 export const jobJson = ({

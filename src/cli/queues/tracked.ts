@@ -1,10 +1,10 @@
-import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { JobRecord, JobState } from '../../client/node.ts';
 import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { printableJson } from '../../platform/text/printable.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
-import { type CommonOptions, example } from '../options.ts';
+import { command } from '../command.ts';
+import { optionalFlag } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import {
@@ -13,8 +13,8 @@ import {
   excerpt,
   LIMIT,
   limitOption,
-  named,
   type QueueArguments,
+  queueArgument,
   rawQueue,
   recordJson,
   timeText,
@@ -25,45 +25,35 @@ import {
 const CLEANABLE = JOB_STATES.filter((state) => state !== 'running');
 
 /** Defines the commands `odradek queues tracked|clean`. */
-export function trackedCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
-  return queues
-    .command(
-      'tracked <queue>',
-      'Count the jobs by state, or list those in one state (without --edition: only tracked jobs)',
-      (command: Argv<CommonOptions>) =>
-        named(command)
-          .option('state', { choices: JOB_STATES, describe: 'List the jobs in this state' })
-          .option('newest', { type: 'boolean', describe: 'Start with the job that entered the state last' })
-          .option('limit', limitOption)
-          .option('from', { type: 'string', nargs: 1, describe: 'Start at this position' })
-          .example(
-            example('$0 queues tracked reports --state completed --newest', 'Show the latest results'),
-          ),
-      ({ state, ...options }) => (state === undefined ? count(options) : list(state, options)),
-    )
-    .command(
-      'clean <queue>',
-      'Delete or cancel the jobs in one state (without --edition: only tracked jobs)',
-      (command: Argv<CommonOptions>) =>
-        named(command)
-          .option('state', {
-            choices: CLEANABLE,
-            demandOption: true,
-            describe: 'State of the jobs to remove',
-          })
-          .option(
-            'older-than',
-            durationOption('--older-than', 'Remove only jobs that have been in the state this long'),
-          )
-          .example(
-            example(
-              '$0 queues clean reports --state failed --older-than 7d',
-              'Delete old failures with their dead letters (there is no confirmation prompt)',
-            ),
-          ),
-      clean,
-    );
-}
+export const trackedCommands = [
+  command(
+    'tracked <queue>',
+    'Count the jobs by state, or list those in one state (without --edition: only tracked jobs)',
+    {
+      parameters: {
+        queue: queueArgument,
+        state: { choices: JOB_STATES, describe: 'List the jobs in this state' },
+        newest: optionalFlag('Start with the job that entered the state last'),
+        limit: limitOption,
+        from: { type: 'string', nargs: 1, describe: 'Start at this position' },
+      },
+      examples: { 'Show the latest results': '$0 queues tracked reports --state completed --newest' },
+      run: ({ state, ...options }) => (state === undefined ? count(options) : list(state, options)),
+    },
+  ),
+  command('clean <queue>', 'Delete or cancel the jobs in one state (without --edition: only tracked jobs)', {
+    parameters: {
+      queue: queueArgument,
+      state: { choices: CLEANABLE, demandOption: true, describe: 'State of the jobs to remove' },
+      'older-than': durationOption('Remove only jobs that have been in the state this long'),
+    },
+    examples: {
+      'Delete old failures with their dead letters (there is no confirmation prompt)':
+        '$0 queues clean reports --state failed --older-than 7d',
+    },
+    run: clean,
+  }),
+];
 
 interface ListArguments extends QueueArguments {
   readonly newest: boolean | undefined;
