@@ -4,7 +4,7 @@ import type { Declared } from '../client/declared.ts';
 import { clientOptionsOf } from '../client/environment.ts';
 import { bytes, ClientError, Odradek, type Producer, string } from '../client/node.ts';
 import { shown } from '../client/option-rules.ts';
-import type { Guard } from '../client/queue/guard.ts';
+import type { DeclaredQueues, Guard } from '../client/queue/guard.ts';
 import type { TextOrBytes } from '../client/serde.ts';
 import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import { asError } from '../platform/as-error.ts';
@@ -13,7 +13,6 @@ import { environmentToken } from '../platform/process/token.ts';
 import { rowSchemaOf } from './captured-rows.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';
-import { declaredQueuesOf } from './declared-queues.ts';
 import { AppError } from './errors.ts';
 import type { ConnectOptions } from './options.ts';
 import { clusterName, declaredName } from './prefix.ts';
@@ -172,5 +171,28 @@ export function outboxOf(
     },
     addWithReceipt: async (queue, value, options) =>
       messages.addWithReceipt(target('queue', queue).name, job(queue, value), options),
+  };
+}
+
+/** Checks the children of a flow, which name their queues as text, against a declaration. */
+function declaredQueuesOf(
+  declaration: Declaration,
+  client: Odradek<2027>,
+  guards: ReadonlyMap<string, Guard | undefined>,
+): DeclaredQueues {
+  const schemas = new Map(stepsOf(declaration, 'queue').map(({ name, options }) => [name, options.value]));
+  return {
+    nameOf(queue) {
+      const name = clusterName(declaration, queue);
+      if (schemas.has(name)) return name;
+      const known = Array.from(schemas.keys(), (each) => declaredName(declaration, each));
+      const problem = `A child of a flow names the queue ${shown(queue)}, which is not declared. Use one of ${known.join(', ')}, or pass client.queue(name) for a queue outside the application`;
+      // Without its prefix, the name may be a queue of another environment.
+      if (declaration.options.prefix) throw new AppError('INVALID_CONFIG', problem);
+      client.internalCluster().warnOnce(problem);
+      return queue;
+    },
+    checkOwner: (name) => guards.get(name)?.(),
+    valueIn: (name, value) => storable(schemas.get(name) ?? UNCHECKED, value, `a job of ${name}`),
   };
 }

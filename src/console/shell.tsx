@@ -3,14 +3,14 @@ import { useEffect } from 'preact/hooks';
 import type { Operation } from '../protocol/access/access.ts';
 import { COMPRESSION, loadCodec } from '../protocol/codecs/compression.ts';
 import { ClusterPage } from './cluster/cluster-page.tsx';
-import { ConnectionBanner } from './connection-banner.tsx';
 import { useFeeds } from './feed.ts';
 import { logs, minIsrs, nodes, topics } from './feeds.ts';
 import { Login } from './login/login-button.tsx';
 import { route } from './navigation.ts';
+import { servingNode } from './origins.ts';
 import { may } from './permissions.ts';
 import { linkTo } from './route.ts';
-import { user } from './session.ts';
+import { origin, user } from './session.ts';
 import { Icon, type IconName } from './ui/icons.tsx';
 import { lazyPage } from './ui/lazy-page.tsx';
 import { Notice } from './ui/notice.tsx';
@@ -210,5 +210,27 @@ function Connection() {
       <i aria-hidden="true" />
       {text}
     </span>
+  );
+}
+
+/** A banner shown when the node that served the page is down, or when no node responds. */
+function ConnectionBanner() {
+  const own = servingNode(origin, nodes.value.value?.brokers ?? []);
+  const isLost = nodes.error.value !== undefined;
+  if (!isLost && !own?.isFenced) return null;
+  return (
+    <div class="problems">
+      {isLost ? (
+        <div class="bad" role="alert">
+          <b>No node is responding</b>
+          <span>The data shown is out of date. The console will reconnect automatically.</span>
+        </div>
+      ) : (
+        <div class="warning" role="status">
+          <b>Node {own?.id}, which served this page, is down</b>
+          <span>The console is now connected through the other nodes.</span>
+        </div>
+      )}
+    </div>
   );
 }

@@ -1,7 +1,9 @@
 /** Runs a view, and takes it over from another version: after that has stopped, and if necessary with new state. */
 
+import { type Odradek, string } from '../../client/node.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
+import { progressKeyOf, progressTopicOf } from '../../protocol/reading/progress.ts';
 import { streams } from '../../streams/app.ts';
 import { graphOf } from '../../streams/dsl/builder.ts';
 import { OverlapError, StreamsError } from '../../streams/runtime/failures.ts';
@@ -13,6 +15,7 @@ import {
   firstTruncated,
   formerStateOf,
   isGone,
+  isPruned,
   rebuildObstacle,
   rebuildRejection,
 } from '../truncated.ts';
@@ -22,7 +25,6 @@ import { InputView } from './input-view.ts';
 import { readNewestColumns } from './newest-columns.ts';
 import type { PartContext } from './part.ts';
 import { findReplacedRows } from './replaced-rows.ts';
-import { firstUncaptured } from './uncaptured.ts';
 
 const POLL_MS = 1_000;
 /** The resets of several instances can undo each other's start. More than these mean that a reset does not help. */
@@ -202,4 +204,45 @@ async function reset({ client }: PartContext, applicationId: string): Promise<bo
     if (!isGone(error) && !code.startsWith('UNKNOWN_TOPIC')) throw error;
   }
   return true;
+}
+
+/**
+ * Finds a new table that the source has yet to capture. Its topic is empty, which a view would take for an empty table.
+ * Once the source has announced a snapshot, the view itself waits for the end of it.
+ */
+async function firstUncaptured(client: Odradek, tables: readonly string[]): Promise<string | undefined> {
+  for (const table of tables) {
+    const [{ partitions }] = await client.admin().describeTopics([table]);
+    const ends = await client.admin().listOffsets(
+      partitions.map(({ partition }) => ({ topic: table, partition })),
+      'latest',
+      { isolationLevel: 'read_committed' },
+    );
+    if (ends.every(({ offset }) => offset === 0) && !(await isAnnounced(client, table))) return table;
+  }
+  return undefined;
+}
+
+async function isAnnounced(client: Odradek, table: string): Promise<boolean> {
+  const topic = progressTopicOf(table);
+  try {
+    // Unlike a consumer, a description does not make a development node create the topic.
+    await client.admin().describeTopics([topic]);
+  } catch (error) {
+    if (isPruned(error)) return false;
+    throw error;
+  }
+  const consumer = client.consumer({
+    key: string,
+    value: string,
+    isolationLevel: 'read_committed',
+    autoOffsetReset: 'earliest',
+  });
+  try {
+    await consumer.assign([{ topic, partition: 0 }]);
+    for await (const { key } of consumer.untilEnd()) if (key === progressKeyOf(table, 0)) return true;
+    return false;
+  } finally {
+    await consumer.close();
+  }
 }

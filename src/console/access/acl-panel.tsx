@@ -1,6 +1,7 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { listAccess, revokeRole } from '../../client/admin/role-changes.ts';
 import { type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
+import { unmatchedAcls } from '../../client/admin/sessions.ts';
 import type { AclEntry, KafkaError } from '../../client/index.ts';
 import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
 import { Feed, useFeeds } from '../feed.ts';
@@ -25,7 +26,6 @@ import {
   searchRows,
 } from './acl-rows.ts';
 import { NewEntry } from './new-entry.tsx';
-import { UnmatchedAcls } from './unmatched-acls.tsx';
 
 const PRINCIPALS_SHOWN_MAX = 200;
 /** A list of this many principals or fewer, such as the result of a search, starts expanded. */
@@ -266,3 +266,27 @@ const removeColumn = (choose: (row: AclRow) => void): Column<AclRow> => ({
       </button>
     ),
 });
+
+const WARNINGS_MAX = 10;
+
+/** Warns of the entries that no caller can match. */
+function UnmatchedAcls({ entries }: { readonly entries: readonly AclEntry[] }) {
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
+  useEffect(() => {
+    const acls = aclRows(entries).flatMap((row) => (row.type === 'role' ? [] : row.entries));
+    // The nodes of earlier releases cannot be asked.
+    unmatchedAcls(theClient().internalCluster(), acls).then(setWarnings, () => {});
+  }, [entries]);
+  if (warnings.length === 0) return null;
+  return (
+    <div class="problems">
+      <div class="warning" role="status">
+        <b>Some entries have no effect</b>
+        {warnings.slice(0, WARNINGS_MAX).map((warning) => (
+          <p key={warning}>{warning}</p>
+        ))}
+        {warnings.length > WARNINGS_MAX && <p>To see all, run: odradek acls list</p>}
+      </div>
+    </div>
+  );
+}

@@ -1,23 +1,23 @@
 import { useEffect } from 'preact/hooks';
-import { useFeeds } from '../feed.ts';
+import { describeSwitches } from '../../client/admin/switches.ts';
+import { Feed, useFeeds } from '../feed.ts';
 import { moving, quorum, topics } from '../feeds.ts';
+import { operation, progressText, sentence, stateText, titleOf } from '../moves/operation.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
-import { bytes, counted, rate, shortCount } from '../text/format.ts';
+import { admin, theClient } from '../session.ts';
+import { bytes, counted, duration, rate, shortCount, time } from '../text/format.ts';
 import { lazyPage } from '../ui/lazy-page.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { FailureImpacts, hasDomainAtRisk } from './failure-impacts.tsx';
 import { nodeRate } from './history.ts';
 import { knownCluster } from './known.ts';
-import { LastBackup } from './last-backup.tsx';
-import { MoveNotice } from './move-notice.tsx';
 import { disagreementProblems, erasureProblems, nodeConfigs, nodeVersion } from './node-configs.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
 import { queueCheck } from './queue-check.ts';
-import { SwitchNotices } from './switch-notices.tsx';
 
 /** The chart's library is an eighth of the first page, and has nothing to draw until the second poll. */
 const Throughput = lazyPage(() => import('./throughput-panel.tsx').then((all) => all.ThroughputPanel));
@@ -181,5 +181,74 @@ function Disk({ usedShare, freeBytes }: NonNullable<NodeRow['disk']>) {
       />
       {bytes(freeBytes)}
     </span>
+  );
+}
+
+// The request fails during a rolling upgrade, which is no reason to show an error.
+const backups = new Feed(() => admin().bestEffort((quick) => quick.describeBackups()), 5_000);
+
+const toSecond = (ms: number) => time(ms).replace(/\.\d+$/, '');
+
+/** Shows the last complete backup, and whether one is running. */
+function LastBackup() {
+  useFeeds(backups);
+  const status = backups.value.value;
+  if (!status) return null;
+  const { last, running } = status;
+  return (
+    <p class="verdict neutral">
+      {last ? (
+        <>
+          Last backup: {toSecond(last.timeMs)} ({duration(Math.max(1_000, Date.now() - last.timeMs))} ago),{' '}
+          {bytes(last.sizeBytes)}.
+        </>
+      ) : (
+        <>
+          This cluster has no backup. Run <code>odradek backup create</code> to take one.
+        </>
+      )}
+      {running[0] && ` A backup has been running since ${toSecond(running[0].startedMs)}.`}
+    </p>
+  );
+}
+
+/** Shows the running operation, or the moves that were started without one. */
+function MoveNotice() {
+  useFeeds(operation);
+  const running = operation.value.value?.endedMs === null ? operation.value.value : undefined;
+  if (!running && moving.value.size === 0) return null;
+  const title = running
+    ? `${titleOf(running)}: ${stateText(running)}`
+    : `${counted(moving.value.size, 'partition')} moving`;
+  const text = running
+    ? [running.obstacle && sentence(running.obstacle.message), progressText(running)]
+        .filter(Boolean)
+        .join(' ')
+    : 'The old replicas serve each partition until the new ones are in sync.';
+  return (
+    <ul class="problems" aria-label="Moves">
+      <li class={running?.obstacle ? 'warning' : 'activity'}>
+        <b>
+          <a href={linkTo(['moves'])}>{title}</a>
+        </b>
+        <span>{text}</span>
+      </li>
+    </ul>
+  );
+}
+
+const switches = new Feed(() => describeSwitches(theClient().internalCluster()), 5_000);
+
+/** Shows that a planned switch has frozen the cluster, or has moved its topics. */
+function SwitchNotices() {
+  useFeeds(switches);
+  return (
+    <>
+      {switches.value.value?.map(({ isFinished, text }) => (
+        <p key={text} class={isFinished ? 'verdict neutral' : 'failure'}>
+          {text}
+        </p>
+      ))}
+    </>
   );
 }

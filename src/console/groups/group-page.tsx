@@ -2,17 +2,18 @@ import { useMemo, useState } from 'preact/hooks';
 import type { PartitionLag } from '../../client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
-import { route } from '../navigation.ts';
+import { go, route } from '../navigation.ts';
 import { allows } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { count, counted } from '../text/format.ts';
+import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
 import { LongName } from '../ui/long-name.tsx';
+import { notify } from '../ui/notice.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { DeleteGroup } from './delete-group.tsx';
-import { remember } from './group-feed.ts';
+import { groups, remember } from './group-feed.ts';
 import { LagTrend, stateClass } from './groups-page.tsx';
 import { ResetOffsets } from './reset-offsets.tsx';
 import { StreamsPanels } from './streams-panels.tsx';
@@ -223,3 +224,28 @@ const MEMBERS: readonly Column<Member>[] = [
         : `${assignment.length} → ${targetAssignment.length}`,
   },
 ];
+
+interface DeleteGroupProps {
+  readonly group: GroupDescription;
+  readonly close: () => void;
+}
+
+function DeleteGroup({ group: { groupId }, close }: DeleteGroupProps) {
+  const [typed, setTyped] = useState('');
+  const remove = async () => {
+    await admin().deleteGroups([groupId]);
+    await groups.refresh();
+    notify(`Deleted ${groupId}`);
+    go(['groups'], {}, { replace: true });
+  };
+  return (
+    <Dialog title={`Delete ${groupId}`} close={close}>
+      <Form submit={remove} action="Delete permanently" isDanger isReady={typed === groupId}>
+        <p>
+          This also deletes the committed offsets. Consumers that join later use their offset reset policy.
+        </p>
+        <TypedName name={groupId} value={typed} change={setTyped} />
+      </Form>
+    </Dialog>
+  );
+}

@@ -6,7 +6,6 @@ import { count, duration, shortCount } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { LongName } from '../ui/long-name.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
-import { Spark } from '../ui/spark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type GroupRow, groups } from './group-feed.ts';
 import { type LagSample, trendOf } from './lag.ts';
@@ -97,4 +96,33 @@ export function LagTrend({ samples }: { readonly samples: readonly LagSample[] }
   if (trend.leftMs !== undefined) return <>caught up in {duration(trend.leftMs)}</>;
   if (trend.perSecond < 0.5) return <span class="warning">not catching up</span>;
   return <span class="bad">growing by {count(trend.perSecond)}/s</span>;
+}
+
+interface SparkProps {
+  readonly label: string;
+  readonly values: readonly number[];
+}
+
+const SPARK_WIDTH = 100;
+const SPARK_HEIGHT = 22;
+
+/** A sparkline chart. */
+function Spark({ label, values }: SparkProps) {
+  const top = Math.max(1, ...values);
+  const step = SPARK_WIDTH / Math.max(1, values.length - 1);
+  const points = values.map(
+    (value, at) =>
+      `${(at * step).toFixed(1)},${(SPARK_HEIGHT - 1 - (value / top) * (SPARK_HEIGHT - 2)).toFixed(1)}`,
+  );
+  return (
+    <svg
+      class="spark"
+      viewBox={`0 0 ${SPARK_WIDTH} ${SPARK_HEIGHT}`}
+      preserveAspectRatio="none"
+      role="img"
+      aria-label={label}
+    >
+      <polyline points={points.join(' ')} />
+    </svg>
+  );
 }

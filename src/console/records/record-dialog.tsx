@@ -1,8 +1,13 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { ConsumerRecord } from '../../client/index.ts';
+import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
+import type { Decoded } from '../../schemas/serdes/typed.ts';
+import type { SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { useFeeds } from '../feed.ts';
 import { mayWriteToSomeTopic, onSomeTopic } from '../permissions.ts';
+import { linkTo } from '../route.ts';
+import { LANGUAGES, schemas } from '../schemas/schemas.ts';
 import { bytes, count, time } from '../text/format.ts';
 import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
@@ -16,7 +21,6 @@ import { prettyJson } from './pretty-json.ts';
 import { ProduceDialog } from './produce-dialog.tsx';
 import { readOne } from './record-reader.ts';
 import { SearchedRecord } from './row.ts';
-import { SchemaName } from './schema-name.tsx';
 import { decodePart, type Part, subjectOf } from './schema-values.ts';
 import type { Term } from './search-expression.ts';
 
@@ -199,4 +203,44 @@ function HeaderValue({ bytes: value }: { readonly bytes: Uint8Array | null }) {
       {format !== 'text' && format !== 'json' && <small>{format}</small>}
     </dd>
   );
+}
+
+interface SchemaNameProps {
+  readonly schema: Decoded;
+  /** The topic's subject, which is preferred if the schema is registered under several subjects. */
+  readonly hint: string;
+}
+
+/** Shows the type, name and id of a record's schema, with a link to its subject. */
+function SchemaName({ schema: { schemaId, schemaType, type }, hint }: SchemaNameProps) {
+  const [found, setFound] = useState<Partial<SchemaVersion>>({});
+  useEffect(() => {
+    // If the lookup fails, the schema id is shown without a link.
+    versionOf(schemaId, hint).then(setFound, () => {});
+  }, [schemaId]);
+  const { subject, version } = found;
+  return (
+    <small>
+      {LANGUAGES[schemaType]} {type.kind === 'record' && type.name} · schema {schemaId}
+      {subject && (
+        <>
+          {' · '}
+          <a href={linkTo(['schemas', subject], { version })}>
+            {subject}
+            {version !== undefined && ` version ${version}`}
+          </a>
+        </>
+      )}
+    </small>
+  );
+}
+
+/**
+ * Finds a schema's subject and version. The registry lookup requires a numeric schema id, so a schema
+ * identified by a GUID is first looked up under the topic's subject (`hint`) to get that id.
+ */
+async function versionOf(id: SchemaId, hint: string): Promise<Partial<SchemaVersion>> {
+  const registry = await schemas();
+  const number = typeof id === 'number' ? id : await registry.idOf(hint, await registry.schema(id));
+  return registry.schema(number, undefined, hint);
 }

@@ -1,11 +1,10 @@
 import { signal } from '@preact/signals';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import { EndWatch } from '../../client/consumer/end-watch.ts';
-import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
+import { bytes, type ConsumerRecord, type KafkaError, type TopicPartition } from '../../client/index.ts';
 import { browserTimers } from '../../platform/browser.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { admin, theClient } from '../session.ts';
-import { hasKeyIndex, keyOffsets } from './key-search.ts';
 import { type Row, rowOf, SearchedRecord, type View } from './row.ts';
 import { loadSchemas } from './schema-values.ts';
 import type { Matches } from './search-expression.ts';
@@ -264,4 +263,30 @@ export async function readOne(
   if (!record || record.offset !== position.offset) return undefined;
   await loadSchemas([record]);
   return record;
+}
+
+/**
+ * Returns whether a topic has a key index, which serves a search for one key, so that the browser does not have to
+ * scan the topic. It is false if the user may not read the topic's configs.
+ */
+async function hasKeyIndex(topic: string): Promise<boolean> {
+  const configs = await admin()
+    .describeConfigs({ topic })
+    .catch(() => []);
+  return configs.some(({ name, value }) => name === 'key.index.enable' && value === 'true');
+}
+
+/** Returns each partition's start offset for one key. `last` counts the records of the key, however old they are. */
+async function keyOffsets(
+  topic: string,
+  key: string,
+  start: LogPosition,
+  bounds: LogEnds,
+): Promise<ReadonlyMap<number, number>> {
+  if (typeof start !== 'object' || !('last' in start)) return offsetsOf(admin(), start, bounds);
+  const offsets = new Map(bounds.ends.map(({ partition, offset }) => [partition, offset]));
+  const options = { value: bytes, isolationLevel: 'read_uncommitted' } as const;
+  for (const { partition, offset } of await theClient().getLast(topic, key, start.last, options))
+    if (offset < (offsets.get(partition) ?? 0)) offsets.set(partition, offset);
+  return offsets;
 }

@@ -1,10 +1,12 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
+import type { TopicDescription } from '../../client/index.ts';
 import { useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';
 import { subjectNames } from '../schemas/schemas.ts';
-import { bytes, count, shortCount } from '../text/format.ts';
+import { bytes, count, counted, shortCount } from '../text/format.ts';
 import type { TabProps } from '../topics/tab-props.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
@@ -15,7 +17,6 @@ import { ColumnsDialog } from './columns-dialog.tsx';
 import { FORMATS } from './decode.ts';
 import { Download } from './download.tsx';
 import { columnsIn } from './fields.ts';
-import { OfflineNotice } from './offline-notice.tsx';
 import { ProduceDialog } from './produce-dialog.tsx';
 import { recordColumns } from './record-columns.tsx';
 import { RecordDialog } from './record-dialog.tsx';
@@ -309,5 +310,34 @@ function Nothing({ reader, isSearch, isPartial, all }: NothingProps) {
       <p>There are no records here yet.</p>
       <p>New records appear automatically. Write one with the Produce button or from a client.</p>
     </>
+  );
+}
+
+interface OfflineNoticeProps {
+  readonly topic: string;
+  readonly offline: TopicDescription['partitions'];
+}
+
+const NAMED_MAX = 10;
+
+/** Explains which partitions are missing from the record list, and how to bring them back. */
+function OfflineNotice({ topic, offline }: OfflineNoticeProps) {
+  if (offline.length === 0) return null;
+  const numbers = offline.map(({ partition }) => partition).join(', ');
+  const several = offline.length > NAMED_MAX ? counted(offline.length, 'partition') : `Partitions ${numbers}`;
+  const holders = [...new Set(offline.flatMap(({ replicas }) => replicas))].sort((a, b) => a - b);
+  const lost = offline.map((each) => ({ ...each, topic })).find(isLost);
+  return (
+    <p class="failure" role="status">
+      <b>
+        {offline.length === 1
+          ? `Partition ${numbers} is offline, so its`
+          : `${several} are offline, so their`}{' '}
+        records are not shown.
+      </b>
+      {lost
+        ? `The last in-sync replica of partition ${lost.partition} lost its data. To accept the loss, run: ${acceptLossCommand(lost)}`
+        : `No in-sync replica is available. Check ${holders.length === 1 ? 'node' : 'nodes'} ${holders.join(', ')}.`}
+    </p>
   );
 }

@@ -1,11 +1,12 @@
 import type { FunctionComponent } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Operation } from '../../protocol/access/access.ts';
+import { AclPanel } from '../access/acl-panel.tsx';
 import { ends, rates } from '../cluster/history.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
 import { route } from '../navigation.ts';
-import { allows, mayCreateTopics, onSomeTopic } from '../permissions.ts';
+import { allows, mayCreateTopics, may as mayOnCluster, onSomeTopic } from '../permissions.ts';
 import { RecordsTab } from '../records/records-tab.tsx';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
@@ -19,7 +20,6 @@ import { ConsumersTab } from './consumers-tab.tsx';
 import { MirrorNotice, mirrored } from './mirror-mark.tsx';
 import { NewTopic } from './new-topic.tsx';
 import { PartitionsTab } from './partitions-tab.tsx';
-import { PermissionsTab } from './permissions-tab.tsx';
 import { SchemaTab } from './schema-tab.tsx';
 import type { TabProps } from './tab-props.ts';
 import { type TopicRow, topicRows } from './topic-rows.ts';
@@ -149,6 +149,30 @@ function Changes({ topic, may }: Pick<TabProps, 'may'> & { readonly topic: strin
         )}
       </select>
       {change && <change.dialog topic={topic} close={() => choose(-1)} />}
+    </>
+  );
+}
+
+const OPERATIONS = [
+  'read',
+  'write',
+  'create',
+  'delete',
+  'alter',
+  'describe',
+  'describeConfigs',
+  'alterConfigs',
+] as const;
+
+/** Shows what the user may do with a topic, and the ACL entries that apply to it. */
+function PermissionsTab({ topic, may }: TabProps) {
+  return (
+    <>
+      <p class="verdict neutral">
+        <b>Your permissions:</b> {OPERATIONS.filter(may).join(', ')}.
+        {!mayOnCluster('describe') && ' Listing ACL entries requires the describe permission on the cluster.'}
+      </p>
+      {mayOnCluster('describe') && <AclPanel topic={topic.name} />}
     </>
   );
 }

@@ -22,7 +22,6 @@ import {
 import { inRequestedFormat, isSerialized } from './reading-schemas.ts';
 import { compatibilityWith, lookUp, register, type SentSchema } from './registering.ts';
 import { configUpdateOf, flag, jsonOf, page, schemaOf, versionOf } from './requests.ts';
-import { hintedSchemaResponse, registrationResponse, schemaResponse, versionResponse } from './responses.ts';
 import { contextOf, inContext, isQualified, type RegisteredSchema, unqualified } from './schema.ts';
 import type { SchemasTopic } from './schemas-topic.ts';
 import { configFor, deleteConfig, deleteMode, modeFor, setConfig, setMode } from './settings.ts';
@@ -390,3 +389,47 @@ function withQualifiedReferences(schema: RegisteredSchema): RegisteredSchema {
   );
   return { ...schema, references };
 }
+
+type RequestHeaders = Pick<HttpCall, 'headers'>;
+
+/** The response to `GET /schemas/ids/{id}`. */
+const schemaResponse = (
+  { type, text, references, metadata, ruleSet, guid }: RegisteredSchema,
+  request: RequestHeaders,
+) => ({
+  ...(acceptsUnknownFields(request) ? { guid } : {}),
+  ...(type === 'AVRO' ? {} : { schemaType: type }),
+  schema: text,
+  ...(references.length === 0 ? {} : { references }),
+  ...(metadata === undefined ? {} : { metadata }),
+  ...(ruleSet === undefined ? {} : { ruleSet }),
+});
+
+/** The response that describes one version of a subject. */
+const versionResponse = (registered: RegisteredSchema, request: RequestHeaders) => {
+  const { subject, version, id } = registered;
+  return { subject, version, id, ...schemaResponse(registered, request) };
+};
+
+/**
+ * The response to `GET /schemas/ids/{id}?subject=...`. Clients use the returned `subject` to choose the
+ * schema context in which they resolve references.
+ */
+const hintedSchemaResponse = (registered: RegisteredSchema, request: RequestHeaders) => {
+  const { subject, version } = registered;
+  return {
+    ...(acceptsUnknownFields(request) && { subject, version }),
+    ...schemaResponse(registered, request),
+  };
+};
+
+/** The response to a registration. */
+const registrationResponse = (registered: RegisteredSchema, request: RequestHeaders) =>
+  acceptsUnknownFields(request) ? versionResponse(registered, request) : { id: registered.id };
+
+/**
+ * Older clients fail on unknown fields such as `guid`. Newer clients send this header to declare that they
+ * ignore them.
+ */
+const acceptsUnknownFields = ({ headers }: RequestHeaders): boolean =>
+  headers['confluent-accept-unknown-properties'] === 'true';

@@ -25,19 +25,19 @@ import {
   regroup,
   storeLookup,
   tableJoin,
+  tableWriter,
 } from '../operators/tables.ts';
 import type { SinkOptions } from '../operators/topics.ts';
 import { type Key, KeyTypes, keyFrom, textTokenOf } from '../state/keys.ts';
 import { keyValueReader } from '../state/queries.ts';
 import { checkName, type Graph, refilled } from '../topology/graph.ts';
-import { bySemantics, type Port } from '../topology/node.ts';
+import { bySemantics, type Operator, type Port } from '../topology/node.ts';
 import { refreshing, type TableView } from '../topology/refresh.ts';
 import { storeOf } from '../topology/task-time.ts';
 import type { Table, TableSinkOptions } from './api.ts';
 import { foreignKeyView } from './foreign-key-view.ts';
 import { aggregateRows, type GroupTable, type TopArguments, topRows } from './groups.ts';
 import { checkFunction, checkOptions } from './options.ts';
-import { copyOf } from './table-copy.ts';
 import {
   checkJoin,
   forward,
@@ -50,7 +50,7 @@ import {
   step,
   type Traits,
 } from './traits.ts';
-import { gated, tableExit, writeView } from './views.ts';
+import { type ExitSource, gated, tableExit, writeView } from './views.ts';
 
 /** The argument of `aggregate` for each semantics. Both forms have the same signature, and read each other's state. */
 export type AggregateForms = readonly [first: object, second: object];
@@ -351,4 +351,23 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
       output(requests, 1),
     ];
   }
+}
+
+/**
+ * Copies a table into a subtopology of its own, which keeps the tasks of a consistent application free of cycles. A task
+ * waits for the commit time of all its inputs, so it must not feed itself, as it would if it joined a table with a
+ * grouping of that table.
+ */
+function copyOf(graph: Graph, table: ExitSource, name: string) {
+  const store = graph.viewStore(name, 'copy of a table');
+  const changes = tableExit(graph, table, name, store.signature, {
+    route: (value, id) => [table.types?.restoreToken(id) ?? id, value],
+  });
+  const types = table.types && new KeyTypes();
+  const operator: Operator = (context, emit) => {
+    const write = tableWriter(context, name, emit);
+    return [(id, change, timestamp) => write(id, (change as unknown[])[0], timestamp)];
+  };
+  const inputs = [step(graph, changes, toIds(types, name))];
+  return { port: graph.add({ label: 'copy', inputs, store, operator }), lookup: storeLookup(name), types };
 }

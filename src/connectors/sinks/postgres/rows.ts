@@ -5,8 +5,9 @@ import { text } from '../../../client/node.ts';
 import { KEY_NULL_HEADER } from '../../../values/column-headers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { excerpt } from '../../../values/json.ts';
+import { NANOS_PER, TimeValue } from '../../../values/times.ts';
 import { ANY, type Type } from '../../../values/type.ts';
-import { bare, isFields, type Value } from '../../../values/value.ts';
+import { bare, type Fields, isFields, isList, type Value } from '../../../values/value.ts';
 import { quoted } from '../../postgres/database.ts';
 import { UNAVAILABLE } from '../debezium.ts';
 import type { LegacyValues } from '../files/legacy-values.ts';
@@ -23,7 +24,6 @@ import type { SinkRecord, SinkValue } from '../store.ts';
 import { isGuessable, newColumnType } from './column-types.ts';
 import { copyRowOf } from './copies.ts';
 import { RecordFields, VALUE_COLUMN } from './fields.ts';
-import { legacyFieldsOf } from './legacy-json.ts';
 import { literalOf } from './literals.ts';
 import {
   descriptionOf,
@@ -304,3 +304,34 @@ class RowBuilder implements Row {
 
 /** PostgreSQL's maximum number of columns per table. */
 const COLUMNS_MAX = 1_600;
+
+/**
+ * Returns a record's fields in the representation of `valueTypes: legacy`, keyed by column name. Returns
+ * undefined for JSON records, which that setting does not affect. As in earlier releases, nested Avro times and
+ * Protobuf enums are numbers, and Avro decimals are bytes. Changing that within a column would break queries.
+ * @throws ValueError
+ */
+function legacyFieldsOf(record: SinkRecord, legacy: LegacyValues): Fields | undefined {
+  const given = legacy.of(record.typedValue, record);
+  if (!given || given === record.typedValue) return undefined;
+  const value = given.schemaType === 'PROTOBUF' ? withoutInternals(given.value) : given.value;
+  return isFields(value) ? value : new Map([[VALUE_COLUMN, value]]);
+}
+
+/**
+ * Removes the internal properties `$typeName` and `$unknown` from a decoded Protobuf message. A
+ * `google.protobuf.Timestamp` becomes ISO 8601 text, except inside a list.
+ */
+function withoutInternals(value: Value, isInList = false): Value {
+  if (isList(value)) return value.map((item) => withoutInternals(item, true));
+  if (!isFields(value)) return value;
+  if (!isInList && value.get('$typeName') === 'google.protobuf.Timestamp') {
+    const part = (name: string): bigint => BigInt(String(value.get(name)));
+    const text = String(
+      new TimeValue('timestamp', part('seconds') * NANOS_PER.seconds + part('nanos'), 'nanos'),
+    );
+    return text.replace(/(?:\.(\d+))?Z$/, (_, digits = '') => `.${digits.padEnd(6, '0')}Z`);
+  }
+  const fields = [...value].filter(([name]) => name !== '$typeName' && name !== '$unknown');
+  return new Map(fields.map(([name, each]) => [name, withoutInternals(each, isInList)]));
+}
