@@ -5,6 +5,7 @@
  */
 import {
   Application,
+  type Context,
   Converter,
   DeclarationReflection,
   type Reflection,
@@ -63,6 +64,17 @@ export async function writeClientReference(out: string): Promise<string[]> {
     const isClass = context.getSymbolFromReflection(reflection)?.declarations?.some(ts.isClassDeclaration);
     if (isClass && reflection.kindOf(ReflectionKind.Interface)) reflection.kind = ReflectionKind.Class;
   });
+  // Users see the members of an internal base class, such as `CoreAdmin`, as members of the subclass.
+  app.converter.on(Converter.EVENT_RESOLVE_BEGIN, (context) => {
+    for (const each of Object.values(context.project.reflections)) {
+      if (!(each instanceof DeclarationReflection) || !extendsInternalClass(context, each)) continue;
+      delete each.extendedTypes;
+      for (const member of (each.children ?? []).flatMap((child) => [child, ...child.getAllSignatures()])) {
+        delete member.inheritedFrom;
+        delete member.overwrites;
+      }
+    }
+  });
   app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
     for (const module of project.children ?? [])
       module.name = `odradek/${module.name}`
@@ -75,6 +87,18 @@ export async function writeClientReference(out: string): Promise<string[]> {
   return Object.values(project.reflections)
     .filter(lacksDocstring)
     .map((each) => each.getFriendlyFullName());
+}
+
+function extendsInternalClass(context: Context, reflection: Reflection): boolean {
+  const symbol = context.getSymbolFromReflection(reflection);
+  if (!symbol || !reflection.kindOf(ReflectionKind.Class)) return false;
+  const bases = context.programs[0]?.getTypeChecker().getDeclaredTypeOfSymbol(symbol).getBaseTypes() ?? [];
+  return bases.some((base) =>
+    base
+      .getSymbol()
+      ?.getJsDocTags()
+      .some(({ name }) => name === 'internal'),
+  );
 }
 
 function lacksDocstring(reflection: Reflection): boolean {

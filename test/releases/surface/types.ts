@@ -54,8 +54,12 @@ class TypeLines {
         this.lines.push(`${subject} <${at}>: ${node.default ? '' : 'required '}${this.#text(parameter)}`);
       }
       const type = checker.getDeclaredTypeOfSymbol(symbol);
-      for (const base of type.isClassOrInterface() && isClass ? checker.getBaseTypes(type) : [])
-        this.lines.push(`${subject} extends ${this.#typeText(base)}`);
+      for (const base of type.isClassOrInterface() && isClass ? checker.getBaseTypes(type) : []) {
+        if (isPublic(base.symbol.valueDeclaration))
+          this.lines.push(`${subject} extends ${this.#typeText(base)}`);
+        // Users see the members of an internal base class as members of the subclass.
+        else this.#addMembers(subject, checker.getDeclaredTypeOfSymbol(base.symbol), true, type);
+      }
       if (type.isUnion()) this.#addUnion(subject, type);
       else if (this.#isObject(type)) this.#addMembers(subject, type, isClass);
       else this.lines.push(`${subject} is: ${this.#text((declaration as ts.TypeAliasDeclaration).type)}`);
@@ -89,7 +93,7 @@ class TypeLines {
   }
 
   /** `isProvided` means that programs only use the object, so that a new member cannot break them. */
-  #addMembers(subject: string, type: ts.Type, isProvided: boolean): void {
+  #addMembers(subject: string, type: ts.Type, isProvided: boolean, subclass?: ts.Type): void {
     const checker = this.#checker;
     for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
       if (!isPublic(signature.declaration)) continue;
@@ -101,6 +105,10 @@ class TypeLines {
       const { declarations = [] } = member;
       const isInherited = !isOurs(member) || (isProvided && this.#isOfBaseClass(member, type));
       if (isInherited || /^(#|__#|prototype$)/.test(member.name)) continue;
+      const override = subclass
+        ?.getProperties()
+        .find(({ escapedName }) => escapedName === member.escapedName);
+      if (override && override.valueDeclaration !== member.valueDeclaration) continue;
       if (declarations.length > 0 && !declarations.some(isPublic)) continue;
       const path = `${subject} ${checker.symbolToString(member)}`;
       const isOptional = (member.flags & SymbolFlags.Optional) !== 0;
