@@ -3,12 +3,13 @@
 import type { CloseOptions } from './close-limit.ts';
 import type { Time } from './cluster/rpc.ts';
 import { Consumer } from './consumer/consumer.ts';
-import { Queue } from './queue/queue.ts';
 import { atMostUntil, type CallOptions } from './waiting.ts';
 
 export interface Closable {
   readonly closed: boolean;
   close(options?: CloseOptions): Promise<void> | void;
+  /** Stops the workers of a part that has some. They close before all readers, and the part stays usable. */
+  closeWorkers?(options: CloseOptions): Promise<void>;
 }
 
 /** The part of the time limit that workers get. The rest is left for releasing their unfinished jobs. */
@@ -37,8 +38,8 @@ export class OpenParts {
     return part;
   }
 
-  get queues(): Queue[] {
-    return [...this.#parts].filter((each) => each instanceof Queue);
+  get parts(): Closable[] {
+    return [...this.#parts];
   }
 
   /** Closes workers, then readers, then everything else. Handlers may open further parts meanwhile. */
@@ -62,10 +63,9 @@ export class OpenParts {
     try {
       // The handler of a job may depend on a consumer, for example for a reply. Workers watch the signal
       // themselves, and then need a moment to release their jobs.
-      const { queues } = this;
-      if (queues.length > 0)
-        await wait(Promise.all(queues.map((queue) => queue.closeWorkers(left(WORKER_SHARE)))), { timeoutMs });
-      const readers = [...this.#parts]
+      const workers = this.parts.flatMap((each) => each.closeWorkers?.(left(WORKER_SHARE)) ?? []);
+      if (workers.length > 0) await wait(Promise.all(workers), { timeoutMs });
+      const readers = this.parts
         .filter((each) => this.#readers.has(each))
         .map((each) => (each instanceof Consumer ? each.closeAfterRecord(left()) : each.close(left())));
       if (readers.length > 0) await wait(Promise.allSettled(readers), left(READER_SHARE));

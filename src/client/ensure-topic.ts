@@ -2,13 +2,13 @@
 
 import type { Purpose } from '../protocol/access/denials.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
-import type { Admin } from './admin/admin.ts';
+import type { CoreAdmin } from './admin/core-admin.ts';
 import type { NewTopic } from './admin/types.ts';
 import type { Producer } from './producer/producer.ts';
 
 /** Looks before it creates, so that a principal whose topics exist needs no permission to create them. */
 export async function ensureTopic(
-  client: { admin(): Admin },
+  client: { admin(): CoreAdmin },
   name: string,
   purpose: Purpose,
   configs: NewTopic['configs'] = {},

@@ -1,8 +1,8 @@
 /** The environment variables from which the CLI and `odradek/bullmq/register` take the options of their client. */
 
 import { EDITION } from '../platform/editions.ts';
+import type { OdradekOptions } from './core-node.ts';
 import { ClientError } from './errors.ts';
-import type { OdradekOptions } from './node.ts';
 
 export const BOOTSTRAP_ENV = 'ODRADEK_BOOTSTRAP';
 /** If this variable is `true`, all nodes are reached through the bootstrap address, such as a forwarded port. */

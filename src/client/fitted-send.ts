@@ -1,14 +1,14 @@
 /** Sends a dead letter whose error text can be shortened to a topic whose size limit is not known yet. */
 
 import { KafkaError } from '../protocol/errors/errors.ts';
-import type { Admin } from './admin/admin.ts';
+import type { CoreAdmin } from './admin/core-admin.ts';
 
 /**
  * Calls `send` without a limit. If the record is too large, it calls `send` again with the topic's
  * `max.message.bytes`, or with 0 if the principal may not read that config.
  */
 export async function sendFitted(
-  admin: Admin,
+  admin: CoreAdmin,
   topic: string,
   send: (bytesMax: number) => Promise<unknown>,
 ): Promise<void> {
@@ -21,7 +21,7 @@ export async function sendFitted(
 }
 
 /** Returns the `max.message.bytes` of a topic, or 0 if the principal may not read that config. */
-export async function messageBytesMaxOf(admin: Admin, topic: string): Promise<number> {
+export async function messageBytesMaxOf(admin: CoreAdmin, topic: string): Promise<number> {
   const configs = await admin.describeConfigs({ topic }).catch((cause: unknown) => {
     if (cause instanceof KafkaError && cause.code === 'TOPIC_AUTHORIZATION_FAILED') return [];
     throw cause;

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CLIENT_REFERENCE, writeClientReference } from '../../docs/generate/client-reference.ts';
 import { pagesIn } from '../../docs/generate/markdown.ts';
 import { Admin } from '../../src/client/admin/admin.ts';
+import { CoreAdmin } from '../../src/client/admin/core-admin.ts';
 
 const fresh = mkdtempSync(join(tmpdir(), 'odradek-reference-'));
 const read = (directory: string, page: string) => readFileSync(join(directory, page), 'utf8');
@@ -28,10 +29,11 @@ const INTERNAL_METHODS = ['constructor', 'bestEffort', 'countReplicas', 'admitBr
 
 test('the generator reaches all admin methods, and options that are inherited through mapped types', () => {
   const page = read(fresh, 'odradek/classes/Admin.md');
-  const methods = Object.entries(Object.getOwnPropertyDescriptors(Admin.prototype))
+  const methods = [CoreAdmin, Admin]
+    .flatMap(({ prototype }) => Object.entries(Object.getOwnPropertyDescriptors(prototype)))
     .filter(([name, { value }]) => !INTERNAL_METHODS.includes(name) && value?.name === name)
     .map(([name]) => name);
-  expect(methods).toContain('createTopic');
+  expect(methods).toEqual(expect.arrayContaining(['createTopic', 'listQueues']));
   expect(methods.filter((name) => !page.includes(`# ${name}()`))).toEqual([]);
   const options = ['ProducerOptions', 'ProducerLimits', 'ConsumerLimits'].map((name) =>
     read(fresh, `odradek/type-aliases/${name}.md`),

@@ -27,7 +27,11 @@ export function configText<T>(value: T): Exclude<T, number | boolean> | string {
   return isPlain ? String(value) : (value as Exclude<T, number | boolean>);
 }
 
-type ConfigResource = TopicConfigResource | BrokerConfigResource | BrokerLoggerResource | GroupConfigResource;
+export type ConfigResource =
+  | TopicConfigResource
+  | BrokerConfigResource
+  | BrokerLoggerResource
+  | GroupConfigResource;
 
 export function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
   if ('topic' in of) return { resourceType: TOPIC_RESOURCE, resourceName: of.topic };

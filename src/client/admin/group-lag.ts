@@ -3,12 +3,13 @@
 import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
 import { BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from './calls.ts';
 import type { GroupLag, PartitionLag } from './operation-types.ts';
-import type { AdminRequests } from './requests.ts';
+import type { AdminRequests, OtherGroups } from './requests.ts';
 import type { GroupDescription } from './types.ts';
 
 export async function groupLag(
   admin: AdminRequests,
   group: Pick<GroupDescription, 'groupId' | 'members' | 'isShareGroup'>,
+  others?: OtherGroups,
 ): Promise<Pick<GroupLag, 'partitions' | 'totalLag'>> {
   const progress = new Map<string, PartitionLag>();
   const put = (row: PartitionLag) => progress.set(`${row.topic}\n${row.partition}`, row);
@@ -22,10 +23,11 @@ export async function groupLag(
         memberId: group.isShareGroup ? null : memberId,
       });
   }
-  const offsets = group.isShareGroup
-    ? await admin.fetchShareOffsets(group.groupId)
-    : (await admin.fetchOffsets(group.groupId)).map((each) => ({ ...each, lag: null }));
-  for (const { topic, partition, offset, lag } of offsets) {
+  const offsets =
+    others && group.isShareGroup
+      ? await others.fetchOffsets(group.groupId, true)
+      : (await admin.fetchOffsets(group.groupId)).map((each) => ({ ...each, lag: null }));
+  for (const { topic, partition, offset, lag = null } of offsets) {
     const memberId = progress.get(`${topic}\n${partition}`)?.memberId ?? null;
     put({ topic, partition, committedOffset: offset, endOffset: null, lag, memberId });
   }

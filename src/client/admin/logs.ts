@@ -6,7 +6,19 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import type { Attempt } from '../cluster/rpc.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
+import type { AdminCalls } from './calls.ts';
 import { check, only } from './retry.ts';
+
+/** Returns the new log start offsets. */
+export function deleteRecordsBefore(
+  calls: AdminCalls,
+  offsets: readonly PartitionOffset[],
+): Promise<PartitionOffset[]> {
+  return calls.sendToLeaders(offsets, async (requested, metadata, attempt) => {
+    const offset = await deleteRecords(calls.cluster, requested, metadata, attempt);
+    return { topic: requested.topic, partition: requested.partition, offset };
+  });
+}
 
 /**
  * Sends DeleteRecords to the leader, without retrying. Returns the new low watermark of the in-sync replicas.

@@ -5,7 +5,24 @@ import { AlterMissedDeletions, DescribeMissedDeletions } from '../../protocol/me
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Attempt } from '../cluster/rpc.ts';
 import type { AdminCalls } from './calls.ts';
-import type { MissedDeletions } from './operation-types.ts';
+import { groupLag } from './group-lag.ts';
+import type { GroupLag, MissedDeletions } from './operation-types.ts';
+import type { AdminRequests, OtherGroups } from './requests.ts';
+import type { GroupDescription } from './types.ts';
+
+/** Describes a group with its lag, and with the tombstones that it has missed. */
+export async function describeGroupLag(
+  admin: AdminRequests,
+  calls: AdminCalls,
+  group: GroupDescription,
+  others: OtherGroups | undefined,
+): Promise<GroupLag> {
+  const [lag, missedDeletions] = await Promise.all([
+    groupLag(admin, group, others),
+    calls.retry((attempt) => missedDeletionsOf(calls.cluster, group.groupId, attempt)),
+  ]);
+  return { ...group, ...lag, ...(missedDeletions.length > 0 && { missedDeletions }) };
+}
 
 /** Makes one attempt. A node of an earlier release has no reports. */
 export async function missedDeletionsOf(

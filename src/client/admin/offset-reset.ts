@@ -1,17 +1,31 @@
-/** Computes the new offsets for an offset reset. */
+/** Computes and commits the new offsets of an offset reset. */
 
 import { type OffsetGaps, shifted } from '../../protocol/recovery/offset-gaps.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import type { OffsetChange, OffsetResetTarget } from './operation-types.ts';
-import type { AdminRequests } from './requests.ts';
+import type { AdminRequests, OtherGroups } from './requests.ts';
 import type { ListedOffset } from './types.ts';
+
+export async function resetOffsets(
+  admin: AdminRequests,
+  groupId: string,
+  target: OffsetResetTarget,
+  selected: readonly TopicPartition[] | undefined,
+  others: OtherGroups | undefined,
+): Promise<OffsetChange[]> {
+  const changes = await admin.planOffsetReset(groupId, target, selected);
+  const offsets = changes.map(({ topic, partition, newOffset }) => ({ topic, partition, offset: newOffset }));
+  if (offsets.length > 0) await (others ?? admin).alterOffsets(groupId, offsets);
+  return changes;
+}
 
 export async function planOffsetReset(
   admin: AdminRequests,
   groupId: string,
   target: OffsetResetTarget,
   selected: readonly TopicPartition[] | undefined,
+  others: OtherGroups | undefined,
 ): Promise<OffsetChange[]> {
   if (!isValid(target))
     throw new ClientError(
@@ -19,9 +33,7 @@ export async function planOffsetReset(
       "admin: the reset target must be { to: 'earliest' }, { to: 'latest' }, { to: 'offset', offset }, " +
         "{ to: 'timestamp', timestamp }, { to: 'shift', by } or { to: 'offsets', offsets }, with integer values",
     );
-  const committed = (await admin.isShareGroup(groupId))
-    ? await admin.fetchShareOffsets(groupId)
-    : await admin.fetchOffsets(groupId);
+  const committed = await (others ?? admin).fetchOffsets(groupId);
   const partitions = selected ?? (target.to === 'offsets' ? target.offsets : committed);
   const [starts, ends] = await Promise.all([
     admin.listOffsets(partitions, 'earliest'),

@@ -3,26 +3,37 @@
  * in a separate chunk.
  */
 
+import type { PartitionOffset } from '../consumer/options.ts';
+import type { AdminCalls } from './calls.ts';
+import type { ShareGroupOffset } from './operation-types.ts';
+import type { AdminRequests, OtherGroups } from './requests.ts';
+import { findShareGroup } from './share-groups.ts';
+import { metadataOfMovedOffset } from './streams-semantics.ts';
+
 export { describeBackups } from './backups.ts';
-export { electLeaders } from './elections.ts';
-export { groupLag } from './group-lag.ts';
-export { describeHealth } from './health/cluster-health.ts';
-export { countReplicas, describeLogDirs } from './log-dirs.ts';
-export { deleteRecords } from './logs.ts';
+export * from './core-operations.ts';
 export { describeMirrors } from './mirrors.ts';
-export { clearMissedDeletions, missedDeletionsOf } from './missed-deletions.ts';
-export { planOffsetReset } from './offset-reset.ts';
-export { alterQuotas, describeQuotas } from './quotas.ts';
-export { alterReassignments, listReassignments } from './reassignments.ts';
-export {
-  cancelOperation,
-  describeOperation,
-  planOperation,
-  startOperation,
-} from './rebalance/cluster-operations.ts';
-export { planDrain, planRebalance } from './rebalance/placement.ts';
 export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';
-export { metadataOfMovedOffset } from './streams-semantics.ts';
-export { abortTransaction, describeTransaction, listTransactions } from './transactions.ts';
-export { addVoter, admitBroker, describeQuorum, removeVoter, unregisterBroker } from './voters.ts';
+
+interface ShareRequests {
+  isShareGroup(groupId: string): Promise<boolean>;
+  fetchShareOffsets(groupId: string): Promise<ShareGroupOffset[]>;
+  alterShareOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void>;
+}
+
+/** Extends the core's calls for consumer groups to share groups and streams groups. */
+export const groupsOfAllTypes = (admin: AdminRequests & ShareRequests, calls: AdminCalls): OtherGroups => ({
+  find: (groupId, options) => findShareGroup(calls, groupId, options),
+  async fetchOffsets(groupId, isShareGroup) {
+    return (isShareGroup ?? (await admin.isShareGroup(groupId)))
+      ? admin.fetchShareOffsets(groupId)
+      : admin.fetchOffsets(groupId);
+  },
+  async alterOffsets(groupId, offsets) {
+    if (await admin.isShareGroup(groupId)) return admin.alterShareOffsets(groupId, offsets);
+    const commits = await admin.fetchOffsets(groupId);
+    const metadata = metadataOfMovedOffset(commits.map((commit) => commit.metadata));
+    await admin.alterOffsets(groupId, metadata ? offsets.map((each) => ({ ...each, metadata })) : offsets);
+  },
+});

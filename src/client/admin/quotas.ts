@@ -3,7 +3,7 @@
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { DescribeClientQuotas } from '../../protocol/messages/describe-client-quotas.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import type { Attempt } from '../cluster/rpc.ts';
+import type { AdminCalls } from './calls.ts';
 import { check, only } from './retry.ts';
 import type { ClientQuotas, QuotaDescription, QuotaEntity } from './types.ts';
 
@@ -11,12 +11,11 @@ const USER = 'user';
 const CLIENT_ID = 'client-id';
 const IP = 'ip';
 
-/** Sets quotas, without retrying. A null value removes the quota. */
+/** Sets quotas. A null value removes the quota. */
 export async function alterQuotas(
-  cluster: Cluster,
+  calls: AdminCalls,
   { user, clientId, ip }: QuotaEntity,
   quotas: { readonly [K in keyof ClientQuotas]: number | null },
-  attempt: Attempt,
 ): Promise<void> {
   const entity = [
     ...(user === undefined ? [] : [{ entityType: USER, entityName: user }]),
@@ -29,7 +28,9 @@ export async function alterQuotas(
     remove: value === null,
   }));
   const request = { entries: [{ entity, ops }], validateOnly: false };
-  check(only((await cluster.sendAny(AlterClientQuotas, request, attempt)).entries));
+  await calls.change(undefined, async (attempt) =>
+    check(only((await calls.cluster.sendAny(AlterClientQuotas, request, attempt)).entries)),
+  );
 }
 
 /** Describes all quotas, without retrying. */

@@ -6,28 +6,32 @@ import {
   type AlterPartitionReassignmentsRequest,
 } from '../../protocol/messages/alter-partition-reassignments.ts';
 import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import type { Attempt } from '../cluster/rpc.ts';
 import { addTo } from '../grouping.ts';
+import type { AdminCalls } from './calls.ts';
 import { check } from './retry.ts';
 import type { NewReassignment, OngoingReassignment, ReassignmentResult } from './types.ts';
 
 type WantedPartition = AlterPartitionReassignmentsRequest['topics'][number]['partitions'][number];
 
-/** Starts or cancels reassignments, without retrying. */
+async function checked<R extends Parameters<typeof check>[0]>(request: Promise<R>): Promise<R> {
+  const response = await request;
+  check(response);
+  return response;
+}
+
+/** Starts or cancels reassignments. */
 export async function alterReassignments(
-  cluster: Cluster,
+  calls: AdminCalls,
   reassignments: readonly NewReassignment[],
-  timeoutMs: number,
-  attempt: Attempt,
 ): Promise<ReassignmentResult[]> {
   const byTopic = new Map<string, WantedPartition[]>();
   for (const { topic, partition, replicas } of reassignments)
     addTo(byTopic, topic, { partitionIndex: partition, replicas: replicas && [...replicas] });
   const topics = [...byTopic].map(([name, partitions]) => ({ name, partitions }));
-  const request = { timeoutMs, allowReplicationFactorChange: true, topics };
-  const response = await cluster.sendAny(AlterPartitionReassignments, request, attempt);
-  check(response);
+  const request = { timeoutMs: calls.timeoutMs, allowReplicationFactorChange: true, topics };
+  const response = await calls.retry((attempt) =>
+    checked(calls.cluster.sendAny(AlterPartitionReassignments, request, attempt)),
+  );
   return response.responses.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex, errorCode, errorMessage }) => ({
       topic: name,
@@ -37,14 +41,12 @@ export async function alterReassignments(
   );
 }
 
-/** Lists the reassignments in progress, without retrying. */
-export async function listReassignments(
-  cluster: Cluster,
-  timeoutMs: number,
-  attempt: Attempt,
-): Promise<OngoingReassignment[]> {
-  const response = await cluster.sendAny(ListPartitionReassignments, { timeoutMs, topics: null }, attempt);
-  check(response);
+/** Lists the reassignments in progress. */
+export async function listReassignments(calls: AdminCalls): Promise<OngoingReassignment[]> {
+  const request = { timeoutMs: calls.timeoutMs, topics: null };
+  const response = await calls.retry((attempt) =>
+    checked(calls.cluster.sendAny(ListPartitionReassignments, request, attempt)),
+  );
   return response.topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex, replicas, addingReplicas, removingReplicas }) => ({
       topic: name,

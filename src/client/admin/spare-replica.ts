@@ -2,8 +2,9 @@
 
 import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../protocol/recovery/spare-replica.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import type { AdminCalls } from './calls.ts';
-import { describeConfigs } from './configs.ts';
+import type { CallOptions } from '../waiting.ts';
+import { type AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
+import { alterConfigs, type ConfigResource, describeConfigs } from './configs.ts';
 import { describeTopics } from './topics.ts';
 
 export const MIN_ISR = 'min.insync.replicas';
@@ -21,15 +22,34 @@ export function warnIfNoSpare(
   return isLacking;
 }
 
+export async function alterConfigsAndCheckSpare(
+  unbounded: AdminCalls,
+  of: string | ConfigResource,
+  configs: Readonly<Record<string, string | number | boolean | null>>,
+  options: CallOptions | undefined,
+): Promise<void> {
+  const { cluster } = unbounded;
+  const { clock } = cluster.runtime;
+  const endMs = clock.monotonicMs() + (options?.timeoutMs ?? unbounded.timeoutMs);
+  await unbounded.run(options, async (calls) => {
+    await calls.change(undefined, (attempt) => alterConfigs(cluster, of, configs, attempt));
+  });
+  const { topic, broker } = Object(typeof of === 'string' ? { topic: of } : of);
+  // After a reset, any value may apply.
+  const minIsr = configs[MIN_ISR] === null ? Number.POSITIVE_INFINITY : Number(configs[MIN_ISR]);
+  if (!(minIsr > 1) || (topic === undefined && broker !== 'all')) return;
+  // The change has succeeded, so the check must not fail the call, or make it late.
+  const timeoutMs = Math.floor(Math.min(BEST_EFFORT_TIMEOUT_MS, endMs - clock.monotonicMs()));
+  await unbounded
+    .run({ timeoutMs, signal: options?.signal }, (calls) => checkSpare(calls, topic, minIsr))
+    .catch(() => {});
+}
+
 /**
  * Checks a topic, or without one all topics, after `min.insync.replicas` was set to at most `minIsr`. It names only the
  * first affected topic, because each costs a request.
  */
-export async function checkSpare(
-  calls: AdminCalls,
-  topic: string | undefined,
-  minIsr: number,
-): Promise<void> {
+async function checkSpare(calls: AdminCalls, topic: string | undefined, minIsr: number): Promise<void> {
   for (const { name, partitions } of await describeTopics(calls, topic === undefined ? null : [topic])) {
     const factor = Math.min(...new Set(partitions.map(({ replicas }) => replicas.length)));
     if (!lacksSpareReplica(factor, minIsr)) continue;

@@ -1,4 +1,4 @@
-import type { TopicPartition } from '../node.ts';
+import type { TopicPartition } from './options.ts';
 
 /** The offsets up to which a topic is read. */
 export interface EndGoal {

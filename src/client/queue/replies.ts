@@ -12,12 +12,11 @@ import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { held } from '../producer/held-value.ts';
 import { headersOf } from '../producer/record-serializer.ts';
-import { errorText } from '../share/delivery.ts';
 import { type Abortable, Alarm, bounded } from '../waiting.ts';
 import type { JobAdder } from './adding/adder.ts';
 import type { QueueContext } from './context.ts';
 import type { RequestOptions } from './types.ts';
-import { errorWithCauses } from './workers/error-report.ts';
+import { errorText, errorWithCauses } from './workers/error-report.ts';
 
 export type Reply<R> = { readonly result: R } | { readonly error: Error };
 type ReplyRecord = ConsumerRecord<Uint8Array, Uint8Array>;

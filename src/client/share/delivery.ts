@@ -3,7 +3,6 @@
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordData } from '../../protocol/records/record-decoder.ts';
 import { ClientError, DeserializationError } from '../errors.ts';
-import { stringifyExact } from '../exact-json.ts';
 import type { OpenTransaction, TransactionParticipant } from '../producer/transactional-producer.ts';
 import type { Deserializer } from '../serde.ts';
 
@@ -218,17 +217,5 @@ export class Delivery {
 
   get #name(): string {
     return `the record at offset ${this.record.offset} of ${this.source.topic}-${this.source.partition}`;
-  }
-}
-
-/** Describes a thrown value for a dead letter. Never throws, whatever the value is. */
-export function errorText(thrown: unknown): string {
-  try {
-    if (typeof thrown !== 'object' || thrown === null) return String(thrown);
-    if (!('message' in thrown)) return stringifyExact(thrown);
-    // Node.js reports a refused connection as an AggregateError that has a code but no message.
-    return String(thrown.message || ('code' in thrown ? thrown.code : thrown));
-  } catch {
-    return 'an error that cannot be converted to text';
   }
 }

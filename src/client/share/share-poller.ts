@@ -6,9 +6,10 @@ import type { RecordHeader } from '../../protocol/records/record-batch-builder.t
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { ENLIST, type TransactionParticipant } from '../producer/transactional-producer.ts';
+import { errorText } from '../queue/workers/error-report.ts';
 import { bytes, type Deserializer, forClient, keyForClient } from '../serde.ts';
 import { abortedError, atMostUntil, ChangeSignal } from '../waiting.ts';
-import { type Delivery, errorText } from './delivery.ts';
+import type { Delivery } from './delivery.ts';
 import { ShareMember } from './member.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';
 

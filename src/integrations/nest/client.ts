@@ -12,9 +12,8 @@ import {
   type Queue,
 } from '../../client/node.ts';
 import { check, knownOptions, ofType } from '../../client/option-rules.ts';
-import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
+import { errorText, errorWithCauses } from '../../client/queue/workers/error-report.ts';
 import { forClient } from '../../client/serde.ts';
-import { errorText } from '../../client/share/delivery.ts';
 import { asError } from '../../platform/as-error.ts';
 import { EDITION } from '../../platform/editions.ts';
 import { checkPeer } from '../../platform/process/peers.ts';

@@ -14,8 +14,8 @@ import { votersLost } from '../../../protocol/recovery/voter-states.ts';
 import { INTERNAL_SUFFIX } from '../../../protocol/topics/internal-topics.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { partitionName } from '../../topic-partition.ts';
-import type { Admin } from '../admin.ts';
 import { AdminCalls } from '../calls.ts';
+import type { CoreAdmin } from '../core-admin.ts';
 import { fetchMinIsrs } from '../min-isrs.ts';
 import { check } from '../retry.ts';
 import type { ClusterDescription, QuorumDescription } from '../types.ts';
@@ -34,7 +34,7 @@ export interface FailureReport {
  * Covers all topics, or below feature level 26 those that the caller may describe. If a request fails, the impacts are
  * null and `advice` has the cause.
  */
-export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Promise<FailureReport> {
+export async function describeFailureImpacts(admin: CoreAdmin, cluster: Cluster): Promise<FailureReport> {
   const unknown = (cause: string): FailureReport => ({
     impacts: null,
     domainImpacts: null,
@@ -49,7 +49,11 @@ export async function describeFailureImpacts(admin: Admin, cluster: Cluster): Pr
 const votersOf = ({ currentVoters }: QuorumDescription): number[] =>
   currentVoters.map(({ replicaId }) => replicaId);
 
-async function readReport(admin: Admin, cluster: Cluster, quorum: QuorumDescription): Promise<FailureReport> {
+async function readReport(
+  admin: CoreAdmin,
+  cluster: Cluster,
+  quorum: QuorumDescription,
+): Promise<FailureReport> {
   const description = await admin.describeCluster();
   const [report, staleConfigs] = await Promise.all([
     quorum.catalogueLevel >= FEATURE_LEVEL.redundancyReports
@@ -80,7 +84,7 @@ async function fetchReport(cluster: Cluster): Promise<FailureReport> {
 
 /** Computes the report for a cluster whose nodes cannot do so yet. */
 async function computeReport(
-  admin: Admin,
+  admin: CoreAdmin,
   cluster: Cluster,
   description: ClusterDescription,
   quorum: QuorumDescription,

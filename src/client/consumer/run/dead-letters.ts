@@ -7,7 +7,7 @@ import {
 } from '../../../protocol/queues/dead-letter-headers.ts';
 import { withErrorFitted } from '../../../protocol/queues/dead-letter-size.ts';
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
-import { Admin } from '../../admin/admin.ts';
+import { CoreAdmin } from '../../admin/core-admin.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { ensureTopic } from '../../ensure-topic.ts';
 import { messageBytesMaxOf, sendFitted } from '../../fitted-send.ts';
@@ -47,12 +47,12 @@ export function deadLetterOf(
 }
 
 /** Every dead letter needs this check, because a write to a topic that was deleted would wait until it times out. */
-export const ensureDeadLetterTopic = (admin: Admin, topic: string): Promise<void> =>
+export const ensureDeadLetterTopic = (admin: CoreAdmin, topic: string): Promise<void> =>
   ensureTopic({ admin: () => admin }, topic, 'toWrite', { 'max.message.bytes': DEAD_LETTER_BYTES_MAX });
 
 /** Creates the topic if necessary, and sends the dead letter. If that is too large, its error is shortened. */
 export async function writeDeadLetter(
-  admin: Admin,
+  admin: CoreAdmin,
   letter: DeadLetter,
   send: (fitted: DeadLetter) => Promise<unknown>,
 ): Promise<void> {
@@ -64,14 +64,14 @@ export async function writeDeadLetter(
 export class DeadLetterTopic {
   readonly name: string;
   readonly #cluster: Cluster;
-  readonly #admin: Admin;
+  readonly #admin: CoreAdmin;
   readonly #group: string | undefined;
   #producer: Producer | undefined;
 
   constructor(cluster: Cluster, name: string, group: string | undefined) {
     this.name = name;
     this.#cluster = cluster;
-    this.#admin = new Admin(cluster);
+    this.#admin = new CoreAdmin(cluster);
     this.#group = group;
   }
 

@@ -4,7 +4,6 @@ import { backoffMs } from '../../../platform/time/retry.ts';
 import type { ChangeArgs, ClaimableJobView } from '../../../protocol/queues/job-calls.ts';
 import { STACKS_HEADER, textBytes } from '../../../protocol/queues/job-tracking.ts';
 import { ClientError, isRetriable, isUnrecoverable, UnrecoverableError } from '../../errors.ts';
-import { errorText } from '../../share/delivery.ts';
 import type { QueueContext } from '../context.ts';
 import { lenientText } from '../replies.ts';
 import { decodeValue, withValue } from '../tracking/job-content.ts';
@@ -20,7 +19,7 @@ import {
   type Postponement,
   type Reporter,
 } from '../workers/attempt.ts';
-import { errorWithCauses } from '../workers/error-report.ts';
+import { errorText, errorWithCauses } from '../workers/error-report.ts';
 import { JobConflictError } from './call-lane.ts';
 import type { ClaimSession } from './claim-client.ts';
 import { childStatusesOf, logLineOf } from './job-feeds.ts';

@@ -24,7 +24,6 @@ import { ClientError, closedError } from '../../errors.ts';
 import type { SubscribeOptions } from '../../live/options.ts';
 import type { Subscription } from '../../live/subscription.ts';
 import { bytes } from '../../serde.ts';
-import { errorText } from '../../share/delivery.ts';
 import { type Abortable, abortable, abortedError, onAbort } from '../../waiting.ts';
 import type { WriteDeadline } from '../../write-deadline.ts';
 import type { QueueAddOptions, QueueWriteOptions } from '../adding/add-types.ts';
@@ -34,6 +33,7 @@ import { followEvents, readLog } from '../claims/job-feeds.ts';
 import { QueueContext } from '../context.ts';
 import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from '../names.ts';
 import { unsupported } from '../unsupported.ts';
+import { errorText } from '../workers/error-report.ts';
 import type { JobEvent, JobEventsOptions } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
 import {

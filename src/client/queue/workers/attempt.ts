@@ -11,7 +11,6 @@ import type { Emitter } from '../../emitter.ts';
 import { ClientError } from '../../errors.ts';
 import { type OnLoss, stringifyExact } from '../../exact-json.ts';
 import { shown } from '../../option-rules.ts';
-import { errorText } from '../../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../tracing.ts';
 import { type Abortable, abortable, bounded, type CallOptions, throwIfAborted } from '../../waiting.ts';
 import { checkValue } from '../adding/job-options.ts';
@@ -25,6 +24,7 @@ import type {
   WorkerEvents,
   WorkerJobContext,
 } from '../types.ts';
+import { errorText } from './error-report.ts';
 
 export interface AttemptHost<V, R> {
   readonly time: Time;

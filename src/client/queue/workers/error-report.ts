@@ -1,10 +1,23 @@
 /** Describes the error of a failed attempt for its dead letter and its status. */
 
-import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../../protocol/messages/share-acknowledge.ts';
 import { STACK_SEPARATOR } from '../../../protocol/queues/dead-letter-headers.ts';
-import { errorText } from '../../share/delivery.ts';
+import { stringifyExact } from '../../exact-json.ts';
 
 const CAUSES_MAX = 8;
+/** The length of a report. The acknowledgement of a share group member has room for the same number of characters. */
+export const ERROR_CHARS_MAX = 1000;
+
+/** Describes a thrown value for a dead letter. Never throws, whatever the value is. */
+export function errorText(thrown: unknown): string {
+  try {
+    if (typeof thrown !== 'object' || thrown === null) return String(thrown);
+    if (!('message' in thrown)) return stringifyExact(thrown);
+    // Node.js reports a refused connection as an AggregateError that has a code but no message.
+    return String(thrown.message || ('code' in thrown ? thrown.code : thrown));
+  } catch {
+    return 'an error that cannot be converted to text';
+  }
+}
 
 /** Returns the messages of an error and of its causes, such as `fetch failed: connect ECONNREFUSED 127.0.0.1:80`. */
 export function errorWithCauses(error: Error): string {
@@ -24,7 +37,7 @@ export function errorWithCauses(error: Error): string {
   } catch {
     // A getter of the thrown value has thrown too. The text so far is all that can be said.
   }
-  return text.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX);
+  return text.slice(0, ERROR_CHARS_MAX);
 }
 
 /** Appends as many stack frames as an acknowledgement has room for. The broker stores them in a header of their own. */
@@ -36,11 +49,7 @@ export function errorWithStack(error: Error): string {
     // V8 starts a stack with the message, and other engines have only the frames.
     const own = lines.filter((line) => /^\s+at |@.*:\d+:\d+$/.test(line)).map((line) => line.trim());
     for (const frame of own) {
-      if (
-        text.length + STACK_SEPARATOR.length + frames.length + frame.length >
-        ACKNOWLEDGEMENT_ERROR_CHARS_MAX
-      )
-        break;
+      if (text.length + STACK_SEPARATOR.length + frames.length + frame.length > ERROR_CHARS_MAX) break;
       frames += `${frame}\n`;
     }
   } catch {

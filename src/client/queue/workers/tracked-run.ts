@@ -23,7 +23,7 @@ import { isUnknownTopic } from '../../admin/retry.ts';
 import type { Time } from '../../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../../errors.ts';
 import { type IdCheck, idCheckOf } from '../../producer/record-serializer.ts';
-import { type Delivery, errorText } from '../../share/delivery.ts';
+import type { Delivery } from '../../share/delivery.ts';
 import { withoutTracking } from '../adding/job-options.ts';
 import { JobConflictError } from '../claims/call-lane.ts';
 import type { QueueContext } from '../context.ts';
@@ -33,7 +33,7 @@ import type { JobStatus } from '../tracking/job-status.ts';
 import type { CheckedCommand, StatusTopic } from '../tracking/status-topic.ts';
 import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
 import { unsupported } from '../unsupported.ts';
-import { errorWithCauses, errorWithStack } from './error-report.ts';
+import { errorText, errorWithCauses, errorWithStack } from './error-report.ts';
 
 /** The lease is renewed at this interval, so a running job learns of its cancellation within that time. */
 const RENEWAL_MS = 500;
