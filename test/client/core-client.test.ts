@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from 'vitest';
 // The admin client loads this on demand, which virtual time does not wait for.
-import '../../src/client/admin/core-operations.ts';
+import '../../src/client/admin/operations.ts';
 import { ClientContext } from '../../src/client/client-context.ts';
 import { CoreClient } from '../../src/client/core-client.ts';
 import { createCoreClient } from '../../src/client/core-node.ts';
@@ -31,6 +31,10 @@ async function writeReadAndReset(client: CoreClient): Promise<void> {
   await admin.resetOffsets('board', { to: 'offset', offset: 1 }, undefined, { timeoutMs: 20_000 });
   expect((await admin.describeGroupLag('board')).partitions).toMatchObject([{ committedOffset: 1 }]);
   await expect(admin.describeGroups(['unknown'])).rejects.toMatchObject({ code: 'GROUP_ID_NOT_FOUND' });
+  await admin.alterQuotas({ clientId: 'reports' }, { consumer_byte_rate: 1_000 });
+  expect(await admin.describeQuotas()).toEqual([
+    { clientId: 'reports', quotas: { consumer_byte_rate: 1_000 } },
+  ]);
   await client.close();
   expect(() => client.admin()).toThrow('closed');
 }
@@ -59,6 +63,24 @@ test('the copies that the calls of the core make of an `Admin` are exported admi
   expect(created).toHaveBeenCalledOnce();
   created.mockRestore();
   expect([Object.keys(client), Object.keys(admin)]).toEqual([['edition'], []]);
+});
+
+test("the core's calls for groups cover share groups in the exported client", async () => {
+  const { program, run } = await simulated(1);
+  const admin = program('operator').client.admin();
+  const at = { topic: 'mails', partition: 0 };
+  await run(admin.createTopic({ name: 'mails', partitions: 1, replicationFactor: 1 }));
+  const producer = program('writer').client.producer();
+  await run(producer.sendMany(['a', 'b', 'c'].map((value) => ({ topic: 'mails', value }))));
+  await run(admin.alterShareOffsets('senders', [{ ...at, offset: 0 }]));
+  expect(await run(admin.resetOffsets('senders', { to: 'shift', by: 1 }))).toEqual([
+    { ...at, oldOffset: 0, newOffset: 1 },
+  ]);
+  expect(await run(admin.fetchShareOffsets('senders'))).toMatchObject([{ ...at, offset: 1 }]);
+  expect(await run(admin.describeGroupLag('senders', { timeoutMs: 20_000 }))).toMatchObject({
+    isShareGroup: true,
+    totalLag: 2,
+  });
 });
 
 test('an error report fits an acknowledgement', () => {

@@ -7,7 +7,7 @@ import { type AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, type ConfigResource, describeConfigs } from './configs.ts';
 import { describeTopics } from './topics.ts';
 
-export const MIN_ISR = 'min.insync.replicas';
+const MIN_ISR = 'min.insync.replicas';
 
 /** Returns true if it has warned. */
 export function warnIfNoSpare(
