@@ -356,7 +356,7 @@ export class CoreNode {
         silenceMsMax: isolatedSessionMsOf(config),
         timers: platform.timers,
         logger: context.logger,
-        confirm: () => this.#catchUp.confirmPatiently(),
+        confirm: () => this.#catchUp.confirm({ timeoutMs: 30_000 }),
         onChange: (isIsolated) => context.authenticator.sessions.setIsolated(isIsolated),
       }),
       ...this.#attached.flatMap(({ clientServices }) => clientServices ?? []),
@@ -449,7 +449,7 @@ export class CoreNode {
 
   /** True if the topic exists, even if it was just created through another node. */
   async hasTopic(name: string): Promise<boolean> {
-    await this.#catchUp.until((image) => image.topicByName(name) !== undefined);
+    await this.#catchUp.confirm({ until: (image) => image.topicByName(name) !== undefined }).catch(() => {});
     return this.store.image.topicByName(name) !== undefined;
   }
 
@@ -646,10 +646,6 @@ export class CoreNode {
       timers: this.#platform.timers,
       image: () => this.store.image,
       isController: () => this.raft.role === 'leader',
-      commitIndex: async (timeoutMs) =>
-        this.raft.role === 'leader'
-          ? this.raft.commitIndex
-          : (await this.#link.send(DescribeQuorum, {}, timeoutMs)).highWatermark,
       localReadIndex: () => {
         const { raft } = this;
         return raft.voters.length === 1 && raft.isVoter && raft.canPropose ? raft.commitIndex : undefined;

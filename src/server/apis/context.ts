@@ -69,7 +69,7 @@ export interface BrokerContext extends FeatureContext {
   readonly slabs: Slabs;
   /** The topics that the broker generates instead of storing, by topic id. */
   readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;
-  readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm' | 'confirmPatiently'>;
+  readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
   /**
    * The group coordinator. Like the transaction coordinator, it responds with NOT_COORDINATOR unless this
    * node is the active controller.

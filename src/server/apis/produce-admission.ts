@@ -1,6 +1,6 @@
 /** The checks that a produced batch passes, in order, before it is appended to its partition. */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
 import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
@@ -180,12 +180,13 @@ function awaitMetadata(write: PartitionWrite, next: Next): Outcome {
 
 function afterCatchUp(write: PartitionWrite, next: Next): Outcome {
   const { context, topicId, name } = write.shared;
-  const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, write.data.index));
-  if (!catchingUp) return next(write);
-  return catchingUp.then(() => {
+  const until = (image: MetadataImage) => hasPartition(image, topicId, name, write.data.index);
+  if (until(context.image())) return next(write);
+  const resume = () => {
     write.shared.found = resolveTopic(context.image(), topicId, name);
     return next(write);
-  });
+  };
+  return context.catchUp.confirm({ until }).then(resume, resume);
 }
 
 function narrowTimestamps(write: PartitionWrite, next: Next): Outcome {

@@ -11,7 +11,7 @@ async function cutWith(t: Awaited<ReturnType<typeof start>>, meanwhile: () => un
   const context = {
     image: t.image,
     replicas: node.replicas,
-    catchUp: { until: () => undefined, confirm: async () => {}, confirmPatiently: async () => {} },
+    catchUp: { confirm: async () => {} },
   };
   let requests = 0;
   const taken = takeCut(

@@ -3,7 +3,7 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import { sleep } from '../../../src/platform/time/retry.ts';
-import { MetadataBarrier } from '../../../src/server/apis/metadata-barrier.ts';
+import { type ConfirmOptions, MetadataCatchUp } from '../../../src/server/apis/metadata-catch-up.ts';
 import { IsolationWatch } from '../../../src/server/membership/isolation-watch.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -14,7 +14,7 @@ function start(delayMs: number, isController = false) {
   const { clock, timers } = world.node('n1').platform;
   const cluster = { delayMs, hasController: true, committed: 0, applied: 0, requests: 0 };
   const image = () => ({ index: cluster.applied }) as MetadataImage;
-  const barrier = new MetadataBarrier({
+  const barrier = new MetadataCatchUp({
     clock,
     timers,
     image,
@@ -34,9 +34,9 @@ function start(delayMs: number, isController = false) {
     cluster.applied = index;
     barrier.onApplied(image());
   };
-  const read = () => {
+  const read = (options?: ConfirmOptions) => {
     const reader = { outcome: 'waiting' };
-    barrier.pass().then(
+    barrier.confirm(options).then(
       () => Object.assign(reader, { outcome: 'passed' }),
       ({ code }) => Object.assign(reader, { outcome: code }),
     );
@@ -48,7 +48,7 @@ function start(delayMs: number, isController = false) {
       silenceMsMax: 4000,
       timers,
       logger: silentLogger,
-      confirm: () => barrier.passPatiently(),
+      confirm: () => barrier.confirm({ timeoutMs: 30_000 }),
       onChange: (isIsolated) => changes.push(isIsolated),
     }).start();
     return changes;
@@ -60,7 +60,7 @@ function start(delayMs: number, isController = false) {
     timers.set(100, () => write(lagMs));
   };
   const wait = (durationMs: number) => world.run(world.nowMs + durationMs);
-  return { wait, cluster, apply, read, watch, write };
+  return { barrier, wait, cluster, apply, read, watch, write };
 }
 
 test.each([10, 1200, 1900])('a read passes if the controller responds after %d ms', async (delayMs) => {
@@ -141,6 +141,76 @@ test('a read also fails after two seconds on the controller', async () => {
   const { wait, read } = start(60_000, true);
   const reader = read();
   await wait(2200);
+  expect(reader.outcome).toBe('BROKER_NOT_AVAILABLE');
+});
+
+test('conditions release their callers early, in arrival order', async () => {
+  const { barrier, wait, apply } = start(NEVER);
+  const released: number[] = [];
+  for (const caller of [0, 1, 2]) {
+    void barrier.confirm({ until: ({ index }) => index >= 1 }).then(() => released.push(caller));
+    await wait(50);
+  }
+  expect(released).toEqual([]);
+  apply(1);
+  await wait(1);
+  expect(released).toEqual([0, 1, 2]);
+});
+
+test.each([
+  ['a current node', {}, 20, 'passed'],
+  ['no controller', { hasController: false }, 1, 'BROKER_NOT_AVAILABLE'],
+  ['no responses', { delayMs: NEVER }, 310, 'BROKER_NOT_AVAILABLE'],
+  ['responses but no entries', { committed: 1 }, 310, 'BROKER_NOT_AVAILABLE'],
+])('a condition that stays false gets one attempt with %s', async (_, fault, waitMs, outcome) => {
+  const { wait, cluster, read } = start(10);
+  Object.assign(cluster, fault);
+  const reader = read({ until: () => false });
+  await wait(waitMs);
+  expect(reader.outcome).toBe(outcome);
+});
+
+test('a condition still has time to apply the metadata after a slow response', async () => {
+  const { wait, cluster, apply, read } = start(200);
+  cluster.committed = 1;
+  const reader = read({ until: ({ index }) => index >= 1 });
+  await wait(440);
+  apply(1);
+  await wait(1);
+  expect(reader.outcome).toBe('passed');
+});
+
+test.each([false, true])(
+  'callers share requests, but not timeouts (controller: %s)',
+  async (isController) => {
+    const { wait, cluster, read } = start(60_000, isController);
+    const readers = [];
+    for (let count = 0; count < 100; count++) {
+      read();
+      readers.push(read({ until: () => false }));
+      await wait(10);
+    }
+    expect(cluster.requests).toBe(4);
+    await wait(600);
+    expect(new Set(readers.map(({ outcome }) => outcome))).toEqual(new Set(['BROKER_NOT_AVAILABLE']));
+  },
+);
+
+test('a caller with a long timeout sends one request immediately', async () => {
+  const { wait, cluster, read } = start(5000, true);
+  read();
+  const reader = read({ timeoutMs: 10_000 });
+  await wait(5010);
+  expect([reader.outcome, cluster.requests]).toEqual(['passed', 2]);
+});
+
+test('a later call ends a long wait that is overdue', async () => {
+  const { wait, cluster, read } = start(10);
+  cluster.committed = 1;
+  const reader = read({ timeoutMs: 10_000 });
+  await wait(10_001);
+  read({ timeoutMs: 10_000 });
+  await wait(1);
   expect(reader.outcome).toBe('BROKER_NOT_AVAILABLE');
 });
 

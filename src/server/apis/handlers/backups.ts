@@ -117,7 +117,7 @@ function checkHistory(log: ReplicaLog, request: RequestOf<typeof ReadBackupRecor
 }
 
 async function untilApplied({ catchUp, image }: Context, metadataIndex: number): Promise<void> {
-  await catchUp.until(({ index }) => index >= metadataIndex);
+  await catchUp.confirm({ until: ({ index }) => index >= metadataIndex }).catch(() => {});
   if (image().index < metadataIndex)
     throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the metadata of the node is out of date');
 }

@@ -28,8 +28,7 @@ export const describeQuorum = serves(
     if (controllerId !== context.nodeId && (controllerId === undefined || isPeer(from)))
       throw new KafkaError('NOT_CONTROLLER');
     // A node already shares one request among its readers, so it need not wait for another read to finish here.
-    if (request.isLinearizable)
-      await (isPeer(from) ? context.catchUp.confirmPatiently() : context.catchUp.confirm());
+    if (request.isLinearizable) await context.catchUp.confirm(isPeer(from) ? { timeoutMs: 10_000 } : {});
     const quorum =
       controllerId === context.nodeId
         ? context.describeQuorum()

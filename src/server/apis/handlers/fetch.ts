@@ -84,8 +84,8 @@ async function read(
     request.topics.every(({ topicId, topic, partitions }) =>
       partitions.every(({ partition }) => hasPartition(image, topicId, topic, partition)),
     );
-  const catchingUp = request.replicaState.replicaId < 0 && context.catchUp.until(isKnown);
-  if (catchingUp) await catchingUp;
+  if (request.replicaState.replicaId < 0 && !isKnown(admitted))
+    await context.catchUp.confirm({ until: isKnown }).catch(() => {});
   const { requested, names, unknown } = byId(context, request);
   const { replicas, virtualTopics } = context;
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);

@@ -20,7 +20,7 @@ export const drainKeyedWrites = serves(DrainKeyedWrites, async ({ keyedWrites })
 }));
 
 export const confirmFrozen = serves(ConfirmFrozen, async ({ image, catchUp, replicas }, request) => {
-  await catchUp.until(({ index }) => index >= request.metadataIndex);
+  await catchUp.confirm({ until: ({ index }) => index >= request.metadataIndex }).catch(() => {});
   for (const { topicId, partition } of request.partitions) {
     const name = `${image().topics.get(topicId)?.name ?? topicId}-${partition}`;
     const replica = replicas.partition(topicId, partition);

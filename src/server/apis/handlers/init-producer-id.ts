@@ -111,7 +111,7 @@ async function newProducerId(
       return await take(ID_POOL.beforeOwnership);
     } catch (error) {
       if (error instanceof KafkaError && error.code === 'STALE_BROKER_EPOCH')
-        await catchUp.until(({ producerIdOwnership }) => producerIdOwnership !== null);
+        await catchUp.confirm({ until: (next) => next.producerIdOwnership !== null }).catch(() => {});
       if (!image().producerIdOwnership) throw error;
     }
   }

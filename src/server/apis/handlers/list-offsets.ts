@@ -1,3 +1,4 @@
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
@@ -27,11 +28,11 @@ const OFFSET_NOT_AVAILABLE_SINCE = 5;
 
 /** Finds offsets by timestamp in the partitions that this broker leads. */
 export const listOffsets = serves(ListOffsets, (context, request, from) => {
-  const caughtUp = context.catchUp.until((image) =>
+  const until = (image: MetadataImage) =>
     request.topics.every(({ name, partitions }) =>
       partitions.every(({ partitionIndex }) => hasPartition(image, ZERO_UUID, name, partitionIndex)),
-    ),
-  );
+    );
+  const caughtUp = until(context.image()) ? undefined : context.catchUp.confirm({ until }).catch(() => {});
   const inTopic = ({ name, partitions }: ListOffsetsRequest['topics'][number]) =>
     andThen(allOf(partitions.map((requested) => find(context, from, name, requested, request))), (found) => ({
       name,

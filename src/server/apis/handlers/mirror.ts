@@ -28,7 +28,7 @@ export const describeMirrors = forwardedToController(DescribeMirrors);
 
 export const mirrorRecords = serves(MirrorRecords, async ({ image, replicas, catchUp }, request) => {
   const { topicId, partition, records, startOffset, timeoutMs } = request;
-  await catchUp.until((current) => isKnown(current, request));
+  await catchUp.confirm({ until: (current) => isKnown(current, request) }).catch(() => {});
   // No await separates this check from the append, so a promotion cannot come between them.
   checkWriter(image(), request);
   const { baseOffset: endOffset } = succeeded(await replicas.restore(topicId, partition, records, timeoutMs));

@@ -82,8 +82,7 @@ async function fetchInSession(context: BrokerContext, request: Request, from: Re
     request.topics.every(({ topicId, partitions }) =>
       partitions.every(({ partitionIndex }) => sharePartitionOf(image, groupId, topicId, partitionIndex)),
     );
-  const catchingUp = context.catchUp.until(isKnown);
-  if (catchingUp) await catchingUp;
+  if (!isKnown(context.image())) await context.catchUp.confirm({ until: isKnown }).catch(() => {});
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
   const stamp = context.access.stampOf(from);
   let revocation: Revocation | undefined;

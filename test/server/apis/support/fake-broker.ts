@@ -246,7 +246,7 @@ export function resetWorld(): void {
     },
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
-    catchUp: { until: () => undefined, confirm: async () => {}, confirmPatiently: async () => {} },
+    catchUp: { confirm: async () => {} },
     coordinator: groups,
     transactions: new TransactionCoordinator({
       log: new FakeLog(),
