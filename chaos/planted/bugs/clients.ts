@@ -58,7 +58,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     name: 'connections: a learned address changes the cluster',
     row: 'the node directory',
     file: 'src/client/cluster/node-directory.ts',
-    replace: '(isBootstrap && !this.#isContradicted(url))',
+    replace: '(isBootstrap && !this.#mayClusterStillRun(url))',
     by: 'true',
     scenario: 'scripted',
     seedsMax: 1,

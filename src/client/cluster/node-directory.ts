@@ -1,6 +1,9 @@
 /**
  * What a client knows about its cluster: the id, the nodes, and the addresses at which they can be reached. All parts
  * of the client share one directory, whatever sockets they open. It does no I/O. See docs/internals/connections.md.
+ *
+ * A *route* to a node is its advertised address, or a bootstrap address with `?node=N`, which proxies to that node.
+ * `AddressHealth` has the states of each address.
  */
 
 import type { Clock, ConnectionStep, Dialer, Logger, Random } from '../../platform/ports.ts';
@@ -8,15 +11,15 @@ import { addressOfNode, addressText, nodeIn, pointsTo } from '../../platform/tex
 import { backoffMs } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { AddressHealth, NEVER } from './address-health.ts';
 
 /** The default of Kafka's `socket.connection.setup.timeout.max.ms` (KIP-601). */
 const CONNECT_TIMEOUT_MS_MAX = 30_000;
-/** An address that has worked is bypassed only after failing for this long. A dead node is no longer listed by then. */
-const BYPASS_AFTER_MS = 15_000;
-/** A node that has failed gets another chance after this time. */
+/** A verified address whose last failure is older than this counts as healthy again, unless `prefersVerified` is set. */
 const FAILURE_MEMORY_MS = 60_000;
-const RECENT_MS = 1_000;
-const NEVER = Number.NEGATIVE_INFINITY;
+const RANK_UNTRIED_BOOTSTRAP = 1;
+const RANK_UNTRIED = 2;
+const RANK_FAILED = 3;
 
 interface DirectoryRuntime {
   readonly clock: Clock;
@@ -46,28 +49,12 @@ export interface DirectoryLink {
   reset(reason: string): void;
 }
 
-class AddressHealth {
-  /** The time of the last failure of any kind, unless a response has arrived since. */
-  failedAtMs = NEVER;
-  /** The time at which the address was last given up as a route to its node. */
-  bypassedAtMs = NEVER;
-  /** The time of the first of the consecutive attempts to connect that have failed. */
-  downSinceMs: number | undefined;
-  /** True if the last node that responded here was the expected one. */
-  isProven = false;
-  isForeign = false;
-  isForgiven = false;
-  timeouts = 0;
-  /** The duration of the last handshake. */
-  handshakeMs = 0;
-  problem = '';
-}
-
 /** A cluster that has moved in a planned switch responds with the id and nodes of its successor, and with no topic. */
 export const isRedirect = ({ controllerId, metadataOffset, brokers }: MetadataResponse): boolean =>
   metadataOffset === 0 && brokers.length > 0 && controllerId === -1;
 
 const baseOf = (url: string): string => url.split('?')[0] as string;
+const isProxied = (url: string): boolean => url.includes('?');
 
 export class NodeDirectory {
   readonly bootstrap: readonly string[];
@@ -95,7 +82,7 @@ export class NodeDirectory {
   /** True if the first bootstrap address is a node's own, and not that of a load balancer. */
   #isBootstrapANode = false;
   #hasConnected = false;
-  #hasWarned = false;
+  #hasWarnedOfProxy = false;
 
   /** With `pinnedId`, no other cluster is ever accepted. */
   constructor(bootstrap: readonly string[], runtime: DirectoryRuntime, pinnedId?: string) {
@@ -128,31 +115,31 @@ export class NodeDirectory {
 
   /**
    * Returns the addresses for a request that any node can serve: healthy ones first, in random order, then failed
-   * ones, oldest failure first. With `prefersProven`, addresses that are known to work precede untried ones.
+   * ones, oldest failure first. With `prefersVerified`, addresses that are known to work precede untried ones.
    */
-  candidates(prefersProven = true): string[] {
+  candidates(prefersVerified = true): string[] {
     const routes = this.nodeIds.map((id) => this.urlOf(id) as string);
     return this.#byHealth(
       this.isRedirected && routes.length > 0 ? routes : [...routes, ...this.bootstrap],
-      prefersProven,
+      prefersVerified,
     );
   }
 
-  /** Like `candidates`, but without proxied routes. */
+  /** Like `candidates`, but without proxied routes. The live client picks its first connection from these. */
   entryPoints(): string[] {
     const direct = this.#mayGoDirect
       ? [...this.#advertised].filter(([id, url]) => !this.#isBypassed(id, url))
       : [];
-    // Only the successor can redirect the client back, unless it is gone.
-    const hasSuccessor =
-      this.isRedirected && direct.some(([, url]) => this.#of(url).downSinceMs === undefined);
+    // After a planned switch, the bootstrap addresses only redirect. They are needed again if all of the successor's
+    // nodes are unreachable. Otherwise the successor itself redirects the client after a switch back.
+    const hasSuccessor = this.isRedirected && direct.some(([, url]) => !this.#of(url).outage);
     return this.#byHealth([...(hasSuccessor ? [] : this.bootstrap), ...direct.map(([, url]) => url)], true);
   }
 
-  /** Returns the advertised address that `url` stands in for, if it is a route that the client did not choose freely. */
+  /** If `url` is a proxied route to a node whose advertised address the client would prefer, returns that address. */
   bypassedBy(url: string, nodeId: number): string | undefined {
     const direct = this.#advertised.get(nodeId);
-    return direct && url.includes('?') && this.#routesTo(nodeId, direct)[0] === direct ? direct : undefined;
+    return direct && isProxied(url) && this.#routesTo(nodeId, direct)[0] === direct ? direct : undefined;
   }
 
   isBootstrap(url: string): boolean {
@@ -161,12 +148,13 @@ export class NodeDirectory {
 
   /** Returns the time for one step of a handshake, which grows with consecutive timeouts and with a slow last handshake. */
   connectTimeoutMs(url: string, step: ConnectionStep, initialMs: number): number {
-    const { timeouts, handshakeMs } = this.#of(url);
+    const { outage, handshakeMs } = this.#of(url);
     // A busy node serves the sockets that it has accepted in turn, so waiting pays. TCP repeats an unanswered SYN
     // less and less often, so there a long attempt would delay the recovery from an outage.
     const limitMs =
       step === 'connect' ? Math.min(2 * initialMs, CONNECT_TIMEOUT_MS_MAX) : CONNECT_TIMEOUT_MS_MAX;
-    return Math.max(initialMs, backoffMs(timeouts + 1, Math.max(initialMs, Math.ceil(handshakeMs)), limitMs));
+    const firstMs = Math.max(initialMs, Math.ceil(handshakeMs));
+    return Math.max(initialMs, backoffMs((outage?.timeouts ?? 0) + 1, firstMs, limitMs));
   }
 
   /**
@@ -178,12 +166,16 @@ export class NodeDirectory {
     const found = successorId ?? ownId;
     if (!found)
       return known ? new KafkaError('BROKER_NOT_AVAILABLE', `${url} has not joined a cluster`) : undefined;
+    const health = this.#of(url);
     const isBootstrap = this.isBootstrap(url);
-    const isSwitch = !!successorId && (ownId ? ownId === known : isBootstrap || this.#of(url).isProven);
+    // A redirect counts only if it comes from the current cluster. An older node does not state its own id, so its
+    // redirect counts if the user has configured its address, or if that address has led to the current cluster.
+    const isSwitch =
+      !!successorId && (ownId ? ownId === known : isBootstrap || health.identity === 'verified');
     const isOther = known !== undefined && found !== known;
-    this.#of(url).isForeign =
-      isOther && (this.#isPinned || !(isSwitch || (isBootstrap && !this.#isContradicted(url))));
-    if (this.#of(url).isForeign) return this.#reject(url, found);
+    const mayChange = () => isSwitch || (isBootstrap && !this.#mayClusterStillRun(url));
+    if (isOther && (this.#isPinned || !mayChange())) return this.#rejectCluster(url, found);
+    if (health.identity === 'otherCluster') health.identity = 'unverified';
     if (successorId || isBootstrap) this.isRedirected = !!successorId;
     this.clusterId = found;
     this.#routes.clear();
@@ -209,7 +201,7 @@ export class NodeDirectory {
     const same = brokers.filter(({ host, port }) => pointsTo(this.bootstrap[0] as string, host, port)).length;
     this.#isBootstrapANode ||= same > 0 && same < brokers.length;
     const direct = [...this.#advertised.values()];
-    // A node that returns after it was fenced starts with a clean record.
+    // Forget the health of nodes that are no longer listed, so that a fenced node returns with a clean record.
     for (const known of this.#health.keys())
       if (known !== url && !direct.includes(known) && !this.isBootstrap(known)) this.#health.delete(known);
     for (const each of new Set([...(this.#mayGoDirect ? direct : []), ...this.bootstrap]))
@@ -248,27 +240,20 @@ export class NodeDirectory {
 
   /** Records a completed handshake. `nodeId` is -1 if the node is too old to state it. */
   noteOpen(url: string, nodeId: number, handshakeMs: number): void {
-    const hadFailed = this.#of(url).downSinceMs !== undefined;
-    const bypassed = this.bypassedBy(url, nodeId);
-    const direct = this.#advertised.get(nodeId);
-    const proxied = [...this.links].filter(
-      (link) => nodeIn(link.url) === nodeId && this.bypassedBy(link.url, nodeId),
-    );
+    const hadFailed = !!this.#of(url).outage;
+    const health = new AddressHealth();
+    health.identity = 'verified';
+    health.handshakeMs = handshakeMs;
+    this.#health.set(url, health);
     this.#hasConnected = true;
-    this.#health.set(url, Object.assign(new AddressHealth(), { isProven: true, handshakeMs }));
     this.#routes.clear();
-    if (
-      url === direct ||
-      (bypassed && !proxied.some((link) => link.isOpen) && this.#forgive(bypassed, hadFailed))
-    ) {
-      if (!proxied.some((link) => link.isInUse))
-        for (const link of proxied) link.reset(`returning to ${direct}`);
-      else if (direct) this.#of(direct).bypassedAtMs = this.#runtime.clock.monotonicMs();
-    } else if (nodeId >= 0 && [...this.#advertised.values()].includes(url))
+    const direct = this.#advertised.get(nodeId);
+    if (direct && this.#returnToAdvertised(direct, url, nodeId, hadFailed)) return;
+    if (nodeId >= 0 && [...this.#advertised.values()].includes(url))
       this.noteWrongNode(url, `it belongs to node ${nodeId}`);
-    else if (direct && url.includes('?') && !this.#runtime.oneAddress && !this.#hasWarned) {
-      this.#hasWarned = true;
-      const problem = this.#of(direct).problem || 'other nodes advertise it too';
+    else if (direct && isProxied(url) && !this.#runtime.oneAddress && !this.#hasWarnedOfProxy) {
+      this.#hasWarnedOfProxy = true;
+      const problem = this.#of(direct).outage?.problem || 'other nodes advertise it too';
       this.#runtime.warnings.warn(
         { nodeId },
         `The client connects through ${url}, because it cannot use the advertised address ${direct}: ${problem}. If that is intended, set oneAddress`,
@@ -278,48 +263,53 @@ export class NodeDirectory {
 
   /** Records that an address leads to another node than the one that advertises it. */
   noteWrongNode(url: string, problem: string): void {
-    this.#of(url).isProven = false;
+    const health = this.#of(url);
+    if (health.identity === 'verified') health.identity = 'unverified';
     this.noteUnreachable(url, problem);
   }
 
-  /** Records a failed handshake. `timedOutAt` is the step that took too long, if one did. */
+  /** Records a failed handshake, and may bypass the address. `timedOutAt` is the step that took too long, if one did. */
   noteUnreachable(url: string, problem: string, timedOutAt?: ConnectionStep): void {
     const health = this.#of(url);
     const nowMs = this.#runtime.clock.monotonicMs();
-    health.problem = problem;
-    health.downSinceMs ??= nowMs;
-    health.timeouts = timedOutAt ? health.timeouts + 1 : 0;
-    // A proxy does not help with a node that is dead or merely slow.
-    const isNodesFault =
-      health.isProven || (timedOutAt && timedOutAt !== 'connect' && timedOutAt !== 'lookup');
-    if (
-      isNodesFault &&
-      !url.includes('?') &&
-      !this.#runtime.oneAddress &&
-      nowMs - health.downSinceMs < BYPASS_AFTER_MS
-    )
-      return;
-    health.bypassedAtMs = nowMs;
+    const isNodeAtFault = health.noteUnreachable(nowMs, problem, timedOutAt);
+    // Staying with the advertised address keeps a failover from causing any proxying.
+    if (isNodeAtFault && !isProxied(url) && !this.#runtime.oneAddress) return;
+    health.bypass(nowMs);
     this.#routes.clear();
   }
 
-  /** Gives an address a second chance if it may have failed only because its node was down, and returns whether it did. */
-  #forgive(url: string, hasProxyFailed: boolean): boolean {
-    const health = this.#of(url);
-    const isRecent = this.#runtime.clock.monotonicMs() - health.bypassedAtMs < RECENT_MS;
-    if (health.isForeign || (!hasProxyFailed && (isRecent || health.isForgiven))) return false;
-    health.isForgiven = true;
-    health.bypassedAtMs = NEVER;
+  /**
+   * After a handshake at `url`, moves a node's traffic from proxies back to its advertised address `direct`. Returns
+   * false if that address has neither just worked nor earned a second chance.
+   */
+  #returnToAdvertised(direct: string, url: string, nodeId: number, hadFailed: boolean): boolean {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    const proxied = [...this.links].filter(
+      (link) => nodeIn(link.url) === nodeId && this.bypassedBy(link.url, nodeId),
+    );
+    if (url !== direct) {
+      // A proxied link that was already open shows that the node has been up.
+      const isFirstContact = this.bypassedBy(url, nodeId) && !proxied.some((link) => link.isOpen);
+      if (!isFirstContact || !this.#of(direct).grantSecondChance(nowMs, hadFailed)) return false;
+    }
+    // Closing a link that is in use would fail its requests, or end the locks of running jobs, so the proxy stays.
+    if (proxied.some((link) => link.isInUse)) this.#of(direct).bypass(nowMs);
+    else for (const link of proxied) link.reset(`returning to ${direct}`);
     return true;
   }
 
-  #reject(url: string, found: string): KafkaError {
+  /** The error is fatal only if the client has never connected, and every bootstrap address leads to another cluster. */
+  #rejectCluster(url: string, found: string): KafkaError {
     const message = `${url} leads to the cluster ${found}, not ${this.clusterId}${this.#isPinned ? ' (clusterId)' : ''}`;
-    this.noteWrongNode(url, message);
-    const isMisconfigured = !this.#hasConnected && this.bootstrap.every((each) => this.#of(each).isForeign);
+    this.#of(url).identity = 'otherCluster';
+    this.noteUnreachable(url, message);
+    const isMisconfigured =
+      !this.#hasConnected && this.bootstrap.every((each) => this.#of(each).identity === 'otherCluster');
     return new KafkaError(isMisconfigured ? 'INCONSISTENT_CLUSTER_ID' : 'BROKER_NOT_AVAILABLE', message);
   }
 
+  /** Forgets the nodes of the former cluster. Unless the change is a planned switch, it also closes every link. */
   #replace(clusterId: string, isSwitch: boolean): void {
     this.#advertised = new Map();
     // After a switch, the former cluster rejects new requests itself, and the responses in flight still count.
@@ -341,6 +331,7 @@ export class NodeDirectory {
     return this.#runtime.oneAddress || isShared ? [...proxied, direct] : [direct, ...proxied];
   }
 
+  /** True if a node's advertised address has failed, and a link uses a proxied route instead. */
   #isBypassed(nodeId: number, direct: string): boolean {
     const route = this.urlOf(nodeId) as string;
     return (
@@ -350,33 +341,40 @@ export class NodeDirectory {
     );
   }
 
-  /** With `oneAddress`, the other nodes replace a bootstrap node that is down, but not a load balancer. */
+  /**
+   * True if the client may connect to advertised addresses. `oneAddress` forbids that behind a load balancer. If the one
+   * address is that of a node, the other nodes stand in while it is down.
+   */
   get #mayGoDirect(): boolean {
     return !this.#runtime.oneAddress || this.#isBootstrapANode;
   }
 
   /**
-   * True if the current cluster may still be there, although a bootstrap address leads to another. An operator may point
-   * a load balancer at another cluster, but the address of a dead node can be reused by accident.
+   * True if the current cluster may still be running, although the bootstrap address `url` leads to another. An operator
+   * may point a load balancer at another cluster, but the address of a dead node can be reused by accident. The client
+   * also stays while another bootstrap address serves its cluster, or it would alternate between the two.
    */
-  #isContradicted(url: string): boolean {
+  #mayClusterStillRun(url: string): boolean {
     const base = baseOf(url);
     const direct = [...this.#advertised.values()];
     const isOfNode = !this.isRedirected && (this.#isBootstrapANode || direct.includes(base));
     return (
-      (isOfNode && direct.some((each) => each !== base && this.#of(each).downSinceMs === undefined)) ||
+      (isOfNode && direct.some((each) => each !== base && !this.#of(each).outage)) ||
       [...this.links].some((link) => link.isReady && this.isBootstrap(link.url) && baseOf(link.url) !== base)
     );
   }
 
-  #byHealth(urls: readonly string[], prefersProven: boolean): string[] {
+  /** Sorts addresses in the order that `candidates` describes, and removes duplicates. */
+  #byHealth(urls: readonly string[], prefersVerified: boolean): string[] {
     const nowMs = this.#runtime.clock.monotonicMs();
+    // Lower ranks come first. Addresses within a healthy rank are shuffled, which spreads clients over the nodes.
     const rank = (url: string): number => {
-      const { failedAtMs, isProven } = this.#of(url);
-      const untried = prefersProven && !isProven ? (this.bootstrap.includes(url) ? 1 : 2) : 0;
-      const isHealthy =
-        failedAtMs === NEVER || (!prefersProven && isProven && nowMs - failedAtMs > FAILURE_MEMORY_MS);
-      return isHealthy ? untried + this.#runtime.random.float() : 3 + 1 / (1 + nowMs - failedAtMs);
+      const { failedAtMs, identity } = this.#of(url);
+      const isVerified = identity === 'verified';
+      const isFailureForgotten = !prefersVerified && isVerified && nowMs - failedAtMs > FAILURE_MEMORY_MS;
+      if (failedAtMs !== NEVER && !isFailureForgotten) return RANK_FAILED + 1 / (1 + nowMs - failedAtMs);
+      const untried = this.bootstrap.includes(url) ? RANK_UNTRIED_BOOTSTRAP : RANK_UNTRIED;
+      return (prefersVerified && !isVerified ? untried : 0) + this.#runtime.random.float();
     };
     return [...new Set(urls)]
       .map((url) => ({ url, rank: rank(url) }))
