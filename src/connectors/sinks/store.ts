@@ -1,4 +1,4 @@
-/** The interface between the sink loop (`sink.ts`) and a destination. */
+/** The interface between a sink (`sink.ts`, `partition-writer.ts`) and a destination. */
 
 import type { JsonContext } from '../../client/json-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../../client/node.ts';
