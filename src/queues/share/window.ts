@@ -1,9 +1,21 @@
 /**
- * The pure core of a share partition (KIP-932): locks, attempts and backoffs of its unfinished records.
+ * The pure core of a share partition (KIP-932): the locks, attempts and backoffs of its unfinished records.
  *
- * Every outcome is stored, and until that write is durable neither the record nor a later record with its key is
- * delivered. A new leader therefore never goes back behind what a member has seen. Acquiring a record waits for no
- * write: a lease is stored only once it has lasted a while.
+ * A record goes through these states:
+ *
+ * 1. `available`: it waits for a member, or for the end of its backoff.
+ * 2. `acquired`: a member holds its lock. The attempt ends in one of these ways:
+ *    - Accepted: the record is `finished`.
+ *    - Released: it is `available` after a backoff. If that was its last attempt, it is archived.
+ *    - Rejected: it is archived.
+ *    - Postponed, or returned unprocessed: it is `available`, and the attempt does not count.
+ *    - Lost, because the lock expired or the member disconnected: it is `available` without a backoff (see `#lose`).
+ * 3. `archiving`: it waits for its move to the dead-letter topic. A group without one skips this state.
+ * 4. `finished`: it leaves the window once that state is durable.
+ *
+ * Every outcome is stored. Until that write is durable, the record is not *settled*, and neither it nor a later record
+ * with its key is delivered. A new leader therefore never undoes an outcome whose effect a member has seen. Acquiring a
+ * record waits for no write. A *lease* is a lock that survives a leader change, and is stored once it has lasted a while.
  */
 
 import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
@@ -56,7 +68,7 @@ export type RecordEvent =
   | 'deleted'
   | 'exhausted';
 
-/** The records of an event. */
+/** The records that a `RecordEvent` concerns. */
 export type EventRecords = OffsetRange & Partial<Pick<Range, 'lockedAtMs' | 'key'>>;
 
 /** The inputs that a window needs besides the time. */
@@ -81,6 +93,9 @@ export interface NotHeld extends OffsetRange {
   readonly isDecided?: boolean;
 }
 
+/** The levels of `Range.suspicion` above 0, which `#lose` explains. */
+const SUSPECT = 1;
+const ISOLATED = 2;
 /** A lost record becomes a suspect from this attempt on, or before its last attempt if that comes earlier. */
 const SUSPECT_FROM_ATTEMPT = 3;
 /** A backoff with more time left than this moves to the delay topic. */
@@ -103,14 +118,16 @@ const LOSS_ERRORS = {
  * True if the member holds a suspect whose next loss may be final. It then gets no further records, because one
  * of those could crash it and the suspect would take the blame.
  */
-export const isIsolated = (holder: Holder): boolean => holder.suspicion >= 2;
+export const isIsolated = (holder: Holder): boolean => holder.suspicion >= ISOLATED;
 
-/** Offsets, and the attempt that a member with leases means. */
+/** Offsets that a member refers to. A member with leases adds the delivery count, which identifies the attempt. */
 type Attempt = Pick<Acknowledgement, 'firstOffset' | 'lastOffset' | 'deliveryCount'>;
 
+/** True if the member holds the range, and in the attempt that it names. A late outcome must not end a newer attempt. */
 const holds = (holder: Holder, range: Range, { deliveryCount }: Attempt): boolean =>
   range.holder === holder && (!deliveryCount || range.deliveryCount === deliveryCount);
 
+/** An acquired range is stored as available, without its current attempt, because only an outcome spends an attempt. */
 function storedRangeOf(range: Range): ShareRange {
   const { firstOffset, lastOffset, state, retryAtMs, isPostponed, holder } = range;
   return {
@@ -158,7 +175,7 @@ export class ShareWindow {
     this.#config = config;
   }
 
-  /** Has the records looked up again, after a change of their ordering or isolation. */
+  /** Discards the cached keys after a change of the group's ordering or isolation, so that they are read again. */
   forgetKeys(): void {
     for (const range of this.ranges.items) {
       range.key = UNSCANNED;
@@ -174,7 +191,7 @@ export class ShareWindow {
       this.#lock(range, holder, range.deliveryCount + 1, now);
       range.deliverySize = deliverySize;
       const { firstOffset, lastOffset, deliveryCount } = range;
-      const isSuspect = range.suspicion > 0;
+      const isSuspect = range.suspicion >= SUSPECT;
       const last = acquired.at(-1);
       if (last?.lastOffset === firstOffset - 1 && last.deliveryCount === deliveryCount)
         last.lastOffset = lastOffset;
@@ -200,7 +217,7 @@ export class ShareWindow {
     }
   }
 
-  /** Moves restored locks to the session of their member. */
+  /** Moves the locks that `restore` gave to a placeholder to the session of their member, once it has reconnected. */
   transfer(from: Holder, to: Holder): void {
     for (const range of this.ranges.items) if (range.holder === from) range.holder = to;
     to.heldRecords += from.heldRecords;
@@ -208,8 +225,9 @@ export class ShareWindow {
   }
 
   /**
-   * Locks the records that a member still runs, but whose lock a former leader granted or this one has ended. That
-   * succeeds unless another member has acquired them or the attempt has an outcome.
+   * Locks records again for a member that is still processing them, although this leader has no lock for it. Either a
+   * former leader granted the lock, or it was lost here. Records are skipped if another member has acquired them, or if
+   * the attempt has an outcome, which shows as a backoff or a higher delivery count.
    */
   reclaim(holder: Holder, attempt: Attempt, now: Now): void {
     const { ranges } = this;
@@ -224,9 +242,9 @@ export class ShareWindow {
       const firstOffset = Math.max(free.firstOffset, attempt.firstOffset);
       const lastOffset = Math.min(free.lastOffset, attempt.lastOffset);
       const range = ranges.isolate({ firstOffset, lastOffset })[0] as Range;
-      // The member has survived, so its loss was no evidence.
+      // The member is alive, so the record has not crashed it. Undo the suspicion from the loss of its lock.
       if (range.wasLost) range.suspicion = Math.max(0, range.suspicion - 1);
-      range.wasLost = range.suspicion > 0;
+      range.wasLost = range.suspicion >= SUSPECT;
       this.#lock(range, holder, deliveryCount, now);
       this.#options.onEvent('reclaimed', range);
     }
@@ -273,7 +291,10 @@ export class ShareWindow {
     }
   }
 
-  /** Hands held records over to a transaction. They are stored as failed, and a commit overrides that. */
+  /**
+   * Hands held records over to a transaction. They get the state of a failed attempt, which stays if the transaction
+   * aborts. After a commit, `resolveTransactions` removes them.
+   */
   acceptInTransaction(holder: Holder, offsets: Attempt, transaction: PendingTransaction, now: Now): void {
     for (const range of this.#heldWithin(holder, offsets)) {
       this.#unlock(range);
@@ -296,30 +317,34 @@ export class ShareWindow {
     });
   }
 
-  /** Releases a member's records, except those that it has listed. This costs no attempt. */
+  /** Returns a member's records as unprocessed, which costs no attempt. It keeps those in `listed`. */
   giveBackAll(holder: Holder, listed: readonly Attempt[] = []): void {
     const kept = new Set(listed.flatMap((each) => this.#heldWithin(holder, each)));
     for (const range of this.ranges.items)
       if (range.holder === holder && !kept.has(range)) this.#giveBack(range);
   }
 
-  /** Releases the records of a member that may have failed on one of the `heldRecords` that it held on this node. */
+  /** Treats a member's records as lost. `heldRecords` is the number that it held in all partitions of this node. */
   disconnect(holder: Holder, heldRecords: number, cause: 'disconnected' | 'closed' = 'disconnected'): void {
     for (const range of this.ranges.items)
       if (range.holder === holder) this.#lose(range, cause, heldRecords === 1);
   }
 
-  /** Expires locks and stores lasting leases. Returns the time until there is more to do. */
+  /**
+   * Does the work that depends on time: it expires locks, stores the leases that are old enough, and caps backoffs. It
+   * also finishes `archiving` records if the group no longer has dead letters. Returns the time until more is due.
+   */
   expire(now: Now): number {
     const { deadLetters } = this.#config;
-    const expired: [Range, boolean][] = [];
+    // Losing a range lowers `heldRecords`, so the counts are read before any range is lost.
+    const expired: [range: Range, wasOnlyRecord: boolean][] = [];
     let waitMs = this.#storeLeases(now);
     for (const range of this.ranges.items) {
       if (range.holder) {
         if (range.lockedUntilMs <= now.monotonicMs) expired.push([range, range.holder.heldRecords === 1]);
         else waitMs = Math.min(waitMs, range.lockedUntilMs - now.monotonicMs);
       } else if (range.retryAtMs > now.jobTimeMs) {
-        // The time may come from a clock that was far ahead.
+        // Cap the retry time, because it may come from a clock that was far ahead. Jitter at most doubles a backoff.
         const delayMsMax = range.isPostponed
           ? POSTPONE_MS_MAX
           : 2 * this.#backoffMs(range) + CLOCK_SKEW_MS_MAX;
@@ -328,7 +353,7 @@ export class ShareWindow {
       } else if (range.state === 'archiving' && !deadLetters && this.ranges.isSettled(range))
         this.ranges.transition(range, 'finished');
     }
-    for (const [range, wasAlone] of expired) this.#lose(range, 'expired', wasAlone);
+    for (const [range, wasOnlyRecord] of expired) this.#lose(range, 'expired', wasOnlyRecord);
     return waitMs;
   }
 
@@ -345,7 +370,7 @@ export class ShareWindow {
       const { size } = parked;
       const lastOffset = Math.min(offset, items[indexAt(items, firstOffset)]?.firstOffset ?? offset) - 1;
       ranges.transition(ranges.unpark({ firstOffset, lastOffset }), 'finished');
-      // The event counts only the records that were unfinished.
+      // The span can include finished offsets between the parked ones. The event counts only the parked ones.
       this.#options.onEvent('deleted', { firstOffset, lastOffset: firstOffset + size - parked.size - 1 });
     }
     for (const range of ranges.items) {
@@ -363,7 +388,7 @@ export class ShareWindow {
     const discarded: { firstOffset: number; lastOffset: number }[] = [];
     for (const range of ranges.isolate(offsets)) {
       if (range.state !== 'available' || !ranges.isSettled(range)) continue;
-      // A postponement does not count as a delivery.
+      // A postponed or returned record has a delivery count of 0, although a member has seen it.
       if (onlyUndelivered && (range.deliveryCount > 0 || range.deliverySize > 0 || range.retryAtMs > 0))
         continue;
       ranges.transition(range, 'finished');
@@ -375,14 +400,14 @@ export class ShareWindow {
     return discarded;
   }
 
-  /** Rejects a record that has been delivered and now waits for a member. Returns its offset if it did wait. */
+  /** Rejects a record that no member holds, after `attempts` attempts. Returns its offset, or nothing unless it is available. */
   reject(offset: number, error: string, attempts: number): OffsetRange[] {
     const { ranges } = this;
     const offsets = { firstOffset: offset, lastOffset: offset };
     ranges.include(offsets);
     const [range] = ranges.isolate(offsets);
     if (range?.state !== 'available' || !ranges.isSettled(range)) return [];
-    // The loss of a lock or of a leader may have changed the count.
+    // Use the caller's count for the dead letter, because a lost lock or a leader change may have altered this one.
     range.deliveryCount = Math.max(1, attempts);
     range.retryAtMs = 0;
     range.isPostponed = false;
@@ -446,7 +471,7 @@ export class ShareWindow {
     );
   }
 
-  /** Lists dead letters or long backoffs. */
+  /** Lists the records that should move to another topic: dead letters, or records with a long backoff. */
   movable(kind: MoveKind, countMax: number, fromOffset: number, now: Now): MovableRecord[] {
     const { items } = this.ranges;
     const afterMs =
@@ -484,13 +509,17 @@ export class ShareWindow {
     });
   }
 
+  /** A backoff moves only in an unordered group, because later records with its key would otherwise overtake it. */
   #isMovable(range: Range, kind: MoveKind, afterMs: number): boolean {
     if (!this.ranges.isSettled(range)) return false;
     if (kind === 'dead') return range.state === 'archiving';
     return range.state === 'available' && range.retryAtMs > afterMs && this.#config.orderBy === 'none';
   }
 
-  /** Splits only the member's own ranges, so that stale acknowledgements cannot fragment the window. */
+  /**
+   * Returns the ranges that the member holds among the offsets. It splits only the member's own ranges, so that stale
+   * acknowledgements cannot fragment the window.
+   */
   #heldWithin(holder: Holder, offsets: Attempt): Range[] {
     const isHeld = (range: Range) => holds(holder, range, offsets);
     const held = overlapping(this.ranges.items, offsets).filter(isHeld);
@@ -512,12 +541,12 @@ export class ShareWindow {
     range.isPostponed = false;
     range.backlog = undefined;
     range.deliveryCount = deliveryCount;
-    if (range.suspicion > 0) holder.suspicion = range.suspicion;
+    if (range.suspicion >= SUSPECT) holder.suspicion = range.suspicion;
     holder.heldRecords += sizeOf(range);
     this.#lockedRecords += sizeOf(range);
   }
 
-  /** Once the oldest unstored lease is due, all are stored with one write. Returns the time until then. */
+  /** Stores all unstored leases with one write once the oldest is due. Returns the time until then. */
   #storeLeases(now: Now): number {
     if (this.#lockedRecords === 0) return Number.POSITIVE_INFINITY;
     const unstored = this.ranges.items.filter((range) => range.holder?.leaseId && !range.isLeaseStored);
@@ -535,7 +564,7 @@ export class ShareWindow {
     const { holder } = range;
     assert(holder && range.state === 'acquired', 'only an acquired record is unlocked');
     holder.heldRecords -= sizeOf(range);
-    if (range.suspicion > 0) holder.suspicion = 0;
+    if (range.suspicion >= SUSPECT) holder.suspicion = 0;
     this.#lockedRecords -= sizeOf(range);
     assert(holder.heldRecords >= 0 && this.#lockedRecords >= 0, 'a record is unlocked once per lock');
     range.holder = undefined;
@@ -555,6 +584,7 @@ export class ShareWindow {
     this.#options.onEvent('unprocessed', range);
   }
 
+  /** Ends an attempt without counting it, and delays the records for as long as the member has asked. */
   #postpone(range: Range, { delayMs = 0, error, isUnstarted }: Acknowledgement, now: Now): void {
     this.#unlock(range);
     range.deliveryCount--;
@@ -568,6 +598,7 @@ export class ShareWindow {
     else this.#options.onEvent(isUnstarted ? 'unprocessed' : 'postponed', range);
   }
 
+  /** Ends a failed attempt. The member has survived the records, so they are no longer suspects. */
   #release(range: Range, error: string | null, now: Now): void {
     const { backoff, deliveryCountLimit } = this.#config;
     this.#unlock(range);
@@ -592,35 +623,43 @@ export class ShareWindow {
   }
 
   /**
-   * Handles records whose holder crashed, hung or closed. Any record that it held may be the cause, so a loss ends a
-   * record only with evidence: it was a suspect, and it was either held alone or lost as a suspect before. Other
-   * records keep their last attempt. There is no backoff, since most lost records have not failed.
+   * Handles records whose holder crashed, hung or closed. Any record that it held may be the cause, so the window narrows
+   * the cause down before it gives up on a record:
+   *
+   * 1. A record that is lost on a late attempt becomes a `SUSPECT`. A member holds one suspect at a time.
+   * 2. A suspect that is lost again becomes `ISOLATED`: its next holder gets no further records.
+   * 3. The loss of the last attempt archives a record only if it was isolated, or a suspect that was its member's only
+   *    work. Any other record keeps its last attempt.
+   *
+   * There is no backoff, since most lost records have not failed.
    */
-  #lose(range: Range, cause: keyof typeof LOSS_ERRORS, wasAloneHere: boolean): void {
+  #lose(range: Range, cause: keyof typeof LOSS_ERRORS, wasOnlyRecordOnNode: boolean): void {
     const limit = this.#config.deliveryCountLimit;
     const { leaseId, hasOtherWork } = range.holder as Holder;
-    const wasAlone = wasAloneHere && !hasOtherWork;
-    // Suspects run one at a time, which one killed worker does not justify for all of its jobs.
-    const isExcused = leaseId !== undefined && !wasAlone && !range.wasLost;
+    const wasOnlyWork = wasOnlyRecordOnNode && !hasOtherWork;
+    // A queue worker that is killed once loses all of its jobs. As suspects, they would then run one at a time.
+    const isFirstLossOfBusyWorker = leaseId !== undefined && !wasOnlyWork && !range.wasLost;
     range.wasLost = true;
     this.#unlock(range);
     this.#options.onEvent(cause, range);
-    if (range.deliveryCount >= limit && range.suspicion >= (wasAlone ? 1 : 2)) {
+    if (range.deliveryCount >= limit && range.suspicion >= (wasOnlyWork ? SUSPECT : ISOLATED)) {
       this.#archive(range, LOSS_ERRORS[cause]);
       this.#options.onEvent('exhausted', range);
       return;
     }
-    if (!isExcused && range.deliveryCount >= Math.min(SUSPECT_FROM_ATTEMPT, limit - 1)) range.suspicion++;
+    const isLateAttempt = range.deliveryCount >= Math.min(SUSPECT_FROM_ATTEMPT, limit - 1);
+    if (isLateAttempt && !isFirstLossOfBusyWorker) range.suspicion++;
     range.deliveryCount = Math.min(range.deliveryCount, limit - 1);
     this.ranges.transition(range, 'available');
   }
 
+  /** Gives up on records. They wait for their dead letters if the group has a dead-letter topic. */
   #archive(range: Range, error: string): void {
     range.error = error;
     this.ranges.transition(range, this.#config.deadLetters ? 'archiving' : 'finished');
   }
 
-  /** Jitter only lengthens a backoff, so a retry never comes earlier than the configured delay. */
+  /** Returns the end of a backoff, or 0. Jitter only lengthens a backoff, so a retry never comes earlier than the configured delay. */
   #retryTime(range: Range, now: Now): number {
     const { delayMs, jitter } = this.#config.backoff;
     if (delayMs === 0) return 0;
