@@ -172,7 +172,7 @@ export class CopyEraser implements NodeService {
     if (!removal) return undefined;
     const { tiering, isCompacted } = topic.config;
     const fromOffset = Math.max(removal.fromOffset, log.logStartOffset);
-    if (fromOffset >= removal.endOffset || removal.records.weigh(fromOffset, removal.endOffset) === 0)
+    if (fromOffset >= removal.endOffset || removal.records.versionIn(fromOffset, removal.endOffset) === 0)
       return undefined;
     if (tiering || isCompacted) return REASONS.layout;
     if (unwanted.segmentsOf(removal).length === 0) return undefined;

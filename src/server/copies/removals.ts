@@ -68,7 +68,7 @@ export function finishedJobs(
       has: ({ offset }) =>
         states.every((state) => isFinished(state, offset)) &&
         statesNow().every((state) => isFinished(state, offset)),
-      weigh(from, to) {
+      versionIn(from, to) {
         const counts = states.map((state) => to - from - lagOf(state, from, to));
         return counts.includes(0) ? 0 : counts.reduce((sum, count) => sum + count);
       },
@@ -96,9 +96,9 @@ export async function withAborted(
     endOffset: lastStableOffset,
     records: {
       has: (record) => record.offset < endOffset && records?.has(record) === true,
-      weigh: (from, to) =>
+      versionIn: (from, to) =>
         aborted.filter(({ firstOffset, lastOffset }) => firstOffset < to && lastOffset > from).length +
-        (records && from < endOffset ? records.weigh(from, Math.min(to, endOffset)) : 0),
+        (records && from < endOffset ? records.versionIn(from, Math.min(to, endOffset)) : 0),
     },
   };
 }
@@ -158,7 +158,7 @@ export async function removedLetters(
     hasNewer: countFrom(endOffset) > countFrom(listedEnd),
     records: {
       has: ({ offset }) => removed.has(offset),
-      weigh: (from, to) => countFrom(from) - countFrom(to),
+      versionIn: (from, to) => countFrom(from) - countFrom(to),
     },
     isFinal: (now) =>
       neededByHeldCut(now, list.id, 0) > listOffset &&
@@ -187,7 +187,7 @@ export function rejectedRows({ logEndOffset }: PartitionLog): Removal {
   return {
     fromOffset: 0,
     endOffset: logEndOffset,
-    records: { has, weigh: (from, to) => to - from },
+    records: { has, versionIn: (from, to) => to - from },
     isFinal: () => true,
   };
 }
