@@ -250,8 +250,8 @@ export class Alarm {
 export class ChangeSignal {
   readonly #runtime: Time;
   readonly #waiters = new Set<() => void>();
-  /** Set by a waiter that has nothing left to do, and cleared by `notify`. */
-  isCalm = false;
+  /** True while the consumer has handled every change of its state. The record loop sets it, and `notify` clears it. */
+  isReconciled = false;
 
   constructor(runtime: Time) {
     this.#runtime = runtime;
@@ -259,11 +259,11 @@ export class ChangeSignal {
 
   /** Wakes all waiting calls. */
   notify(): void {
-    this.isCalm = false;
+    this.isReconciled = false;
     this.wake();
   }
 
-  /** Wakes all waiting calls for a routine change, which leaves `isCalm` as it is. */
+  /** Wakes all waiting calls for a routine change, such as pushed records, which leaves `isReconciled` as it is. */
   wake(): void {
     for (const wakeUp of this.#waiters) wakeUp();
   }

@@ -108,7 +108,7 @@ export async function startApp<D extends Declared>(
     const [issuer] = Object.keys(clusterOptions.config?.security?.issuers ?? {});
     await applyApp(own, model, { adopt: true, issuer });
     if (source) {
-      await (await import('./app-database.ts')).enterDatabase(source, alive.signal);
+      await (await import('./app-database.ts')).lockTestAndDropOrphans(source, alive.signal);
       await (await import('../app/apply/database.ts')).prepareDatabase(model, source);
     }
     const running = await runApp<D>(declaration, own, { only });

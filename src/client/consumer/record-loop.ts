@@ -116,7 +116,7 @@ export class RecordLoop<K, V> {
 
   async poll(timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord<K, V>[]> {
     this.#begin();
-    this.#changes.isCalm = false;
+    this.#changes.isReconciled = false;
     try {
       const deadlineMs = this.#nowMs() + timeoutMs;
       for (;;) {
@@ -150,8 +150,8 @@ export class RecordLoop<K, V> {
    * Returns the next record. With `isUntilEnd`, iteration stops when all partitions reach their
    * `untilOffset`.
    *
-   * The loop is calm from the time it runs out of records until anything happens other than a routine push. Meanwhile
-   * it neither reconciles nor looks for requests to send, which would be most of the cost of a single record.
+   * Once the loop has run out of records, it sets `isReconciled`, which stays true while only pushed records arrive.
+   * Meanwhile it neither reconciles nor looks for requests to send, which would be most of the cost of a single record.
    */
   async next(
     isUntilEnd = false,
@@ -173,7 +173,7 @@ export class RecordLoop<K, V> {
     this.#iterator = iterator;
     try {
       while (value === undefined) {
-        if (isUntilEnd || !changes.isCalm) {
+        if (isUntilEnd || !changes.isReconciled) {
           await this.#reconcile();
           if (this.#isInterrupted || this.#host.mode() === 'closed' || this.#host.mode() === 'none')
             return END;
@@ -185,13 +185,13 @@ export class RecordLoop<K, V> {
           [value] = records;
           if (value !== undefined) break;
           if (isUntilEnd && this.#positions.isAtEnd) return END;
-          changes.isCalm = !isUntilEnd;
+          changes.isReconciled = !isUntilEnd;
         }
         if (this.#isInterrupted) return END;
         await changes.next(Number.POSITIVE_INFINITY, signal);
         throwIfAborted(signal);
-        if (!changes.isCalm) continue;
-        // Only a message can have woken a calm loop, so the event loop has just run.
+        if (!changes.isReconciled) continue;
+        // Only a pushed message wakes the loop without clearing `isReconciled`, so the event loop has just run.
         this.#yieldAtMs = this.#nowMs() + YIELD_INTERVAL_MS;
         value = this.#takeBuffered();
       }
@@ -238,11 +238,14 @@ export class RecordLoop<K, V> {
     return this.#exited;
   }
 
-  /** Returns a buffered record, unless a rebalance, an error or another wait is pending. That ends the calm. */
+  /**
+   * Returns a buffered record. If a rebalance, an error or another wait is pending, it returns undefined and clears
+   * `isReconciled`, so that `next` handles that first.
+   */
   #takeBuffered(): ConsumerRecord<K, V> | undefined {
     const changes = this.#changes;
-    const { isCalm } = changes;
-    changes.isCalm = false;
+    const { isReconciled } = changes;
+    changes.isReconciled = false;
     const isQuiet =
       !this.#host.membership()?.isPending && !this.#positions.hasError && !this.#host.input.isDue;
     const nowMs = this.#nowMs();
@@ -253,10 +256,10 @@ export class RecordLoop<K, V> {
       if (state !== undefined && !this.#isReady(state)) return undefined;
       if (state !== undefined) this.#markProcessed(nowMs);
       const value = state && this.#consume(state);
-      changes.isCalm = isCalm;
+      changes.isReconciled = isReconciled;
       if (state === undefined) return undefined;
       this.isProcessing = true;
-      if (!isCalm && !state.hasRecords) this.#host.work();
+      if (!isReconciled && !state.hasRecords) this.#host.work();
       return value;
     } catch (error) {
       // Ignore a deserialization error here. The caller reads the same record again and handles the
