@@ -1,5 +1,7 @@
 /** The error of declared applications. */
 
+import { registerTwin } from '../platform/process/twin-classes.ts';
+
 /** A declaration is invalid, rejects a value, or cannot run. The message gives the cause and the remedy. */
 export class AppError extends Error {
   /** The name of the error class. */
@@ -13,3 +15,4 @@ export class AppError extends Error {
     this.code = code;
   }
 }
+registerTwin('AppError', AppError);

@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../platform/as-error.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
 import type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
 import { adviceFor, type ClientErrorCode } from './error-advice.ts';
@@ -32,6 +33,7 @@ export class ClientError extends Error {
     this.advice = adviceFor(code);
   }
 }
+registerTwin('ClientError', ClientError);
 
 /** A record was not written, or its outcome is unknown. `cause` holds the last broker or connection error. */
 export class DeliveryError extends ClientError {
@@ -59,6 +61,7 @@ export class DeliveryError extends ClientError {
     this.maybeWritten = at.maybeWritten;
   }
 }
+registerTwin('DeliveryError', DeliveryError);
 
 /**
  * Thrown by `poll` when `autoOffsetReset` is `none` and the log has lost records that this consumer or its
@@ -87,6 +90,7 @@ export class LogTruncationError extends ClientError {
     this.divergentOffset = divergentOffset;
   }
 }
+registerTwin('LogTruncationError', LogTruncationError);
 
 /**
  * Thrown by `poll` when `autoOffsetReset` is `none` and a partition has no committed offset (`NO_OFFSET`) or
@@ -107,6 +111,7 @@ export class OffsetResetError extends ClientError {
     this.partition = partition;
   }
 }
+registerTwin('OffsetResetError', OffsetResetError);
 
 /** The fields of a `DeserializationError` that describe the unreadable record or batch. */
 export type UnreadableData = Pick<
@@ -175,12 +180,14 @@ export class DeserializationError extends ClientError {
     this.batch = data.batch;
   }
 }
+registerTwin('DeserializationError', DeserializationError);
 
 /** Throw this from a handler to make its job or record a dead letter at once, without further attempts. */
 export class UnrecoverableError extends Error {
   /** The name of the error class. */
   override readonly name: string = 'UnrecoverableError';
 }
+registerTwin('UnrecoverableError', UnrecoverableError);
 
 /** Also compares the name, because an application may contain several copies of this package. */
 export const isUnrecoverable = (error: Error | undefined): boolean =>

@@ -1,7 +1,10 @@
+import { registerTwin } from './process/twin-classes.ts';
+
 /** A bug in this program. Code that retries other failures must not retry this one. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
+registerTwin('InvariantError', InvariantError);
 
 let last: InvariantError | undefined;
 

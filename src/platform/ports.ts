@@ -6,6 +6,7 @@
  */
 
 import type { ObjectStore } from './object-store-port.ts';
+import { registerTwin } from './process/twin-classes.ts';
 import type { Slabs } from './slabs.ts';
 
 export interface Clock {
@@ -444,6 +445,7 @@ export class DiskError extends Error {
     this.path = path;
   }
 }
+registerTwin('DiskError', DiskError);
 
 /** A structured logger with pino's signature: an object of fields, then a constant message. */
 export interface Logger {

@@ -5,6 +5,7 @@
 
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Metric, ThreadLoad, Timers } from '../platform/ports.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { errorDefinition, KafkaError } from '../protocol/errors/errors.ts';
 import { PrincipalLogLimiter } from './principal-log-limiter.ts';
@@ -60,6 +61,7 @@ export function isViolation(errorCode: number): boolean {
 
 /** An error that is no violation despite its code, because the node chose that code only for the client's reaction. */
 export class BlamelessError extends KafkaError {}
+registerTwin('BlamelessError', BlamelessError);
 
 /** Replicating, indexing and delivering 16 KiB, or 100 records, takes about as long as another round trip. */
 export const roundTripsOfWrite = (bytes: number, records: number): number =>

@@ -4,6 +4,7 @@
  */
 
 import type { Digests, HashName, Random } from '../platform/ports.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import {
   attributesOf,
   bytesOf,
@@ -66,6 +67,7 @@ export class AuthenticationError extends KafkaError {
     this.user = user;
   }
 }
+registerTwin('AuthenticationError', AuthenticationError);
 
 /** SCRAM (RFC 5802), without channel binding. */
 export function* scramExchange(hash: HashName, find: FindCredentials, { digests, random }: Crypto): Exchange {

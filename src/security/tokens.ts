@@ -3,6 +3,7 @@
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import { TIME_NOT_AGREED } from '../platform/time/agreed-time.ts';
 import { fromBase64, textOf } from '../protocol/access/scram.ts';
 import { KafkaError } from '../protocol/errors/errors.ts';
@@ -46,6 +47,7 @@ export class TokenUncheckedError extends KafkaError {
     super('REQUEST_TIMED_OUT', `the token cannot be checked now: ${truncated(reason)}`);
   }
 }
+registerTwin('TokenUncheckedError', TokenUncheckedError);
 
 /** The tolerated clock skew between the issuer and this node, as in Kafka. */
 const CLOCK_SKEW_SECONDS = 30;

@@ -2,6 +2,7 @@
 
 import { string } from '../client/serde.ts';
 import { asError, asText } from '../platform/as-error.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 
 /** A topology cannot be built as written. The message gives the cause and the remedy. */
 export class TopologyError extends Error {
@@ -10,6 +11,7 @@ export class TopologyError extends Error {
   /** The kind of failure. */
   readonly code = 'INVALID_TOPOLOGY';
 }
+registerTwin('TopologyError', TopologyError);
 
 /** The state in memory has exceeded `stateBytesMax`. The application stops under every error policy. */
 export class StateLimitError extends Error {
@@ -18,6 +20,7 @@ export class StateLimitError extends Error {
   /** The kind of failure. */
   readonly code = 'STATE_LIMIT_EXCEEDED';
 }
+registerTwin('StateLimitError', StateLimitError);
 
 interface Position {
   readonly topic: string;
@@ -95,3 +98,4 @@ export class ProcessingError extends Error {
     this.offset = input.offset;
   }
 }
+registerTwin('ProcessingError', ProcessingError);

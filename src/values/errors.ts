@@ -1,3 +1,5 @@
+import { registerTwin } from '../platform/process/twin-classes.ts';
+
 /** A value cannot be converted exactly. The message names the field, the value and the type. */
 export class ValueError extends TypeError {
   override readonly name = 'ValueError';
@@ -11,3 +13,4 @@ export class ValueError extends TypeError {
     this.reason = reason;
   }
 }
+registerTwin('ValueError', ValueError);

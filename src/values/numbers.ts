@@ -1,6 +1,7 @@
 /** Exact numbers, and conversions that return undefined instead of rounding. */
 
 import { consoleLogger, warnOnce } from '../platform/logging/console-logger.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 
 /** A JSON number whose text a JavaScript number does not reproduce, such as `1.0` or `9007199254740993`. */
 export class NumberLiteral {
@@ -14,6 +15,7 @@ export class NumberLiteral {
     return this.text;
   }
 }
+registerTwin('NumberLiteral', NumberLiteral);
 
 /**
  * The maximum number of digits in a decimal, which bounds the cost of parsing a short text such as
@@ -154,6 +156,7 @@ export class Decimal {
     return this.toString();
   }
 }
+registerTwin('Decimal', Decimal);
 
 export type Numeric = number | bigint | NumberLiteral | Decimal;
 

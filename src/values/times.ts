@@ -1,5 +1,7 @@
 /** Dates, times and intervals, and their text in ISO 8601. `Date` has neither the range nor the precision for them. */
 
+import { registerTwin } from '../platform/process/twin-classes.ts';
+
 /** The resolution of a time or timestamp. */
 export type TimeUnit = 'millis' | 'micros' | 'nanos';
 /** A calendar date, a time of day, an instant, or a date and time without a zone. */
@@ -95,6 +97,7 @@ export class TimeValue {
     return this.toString();
   }
 }
+registerTwin('TimeValue', TimeValue);
 
 const UINT32_MAX = 2 ** 32 - 1;
 const INTERVAL =
@@ -136,6 +139,7 @@ export class Interval {
     return this.toString();
   }
 }
+registerTwin('Interval', Interval);
 
 const TIME = String.raw`(\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?`;
 const ZONE = String.raw`([Zz]|([+-])(\d\d)(?::?(\d\d))?)`;

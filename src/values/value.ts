@@ -3,6 +3,7 @@
  * plain JavaScript objects lose digits, the order of keys, the unit of a time and the branch of a union.
  */
 
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import type { Decimal, NumberLiteral } from './numbers.ts';
 import type { Interval, TimeValue } from './times.ts';
 
@@ -38,6 +39,7 @@ export class Branch {
     this.value = value;
   }
 }
+registerTwin('Branch', Branch);
 
 /** The maximum nesting depth of a value. Deeper values are rejected long before the stack would overflow. */
 export const DEPTH_MAX = 500;

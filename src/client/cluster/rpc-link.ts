@@ -4,6 +4,7 @@
  */
 
 import type { CloseReason, ConnectionStep, Timer } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { nodeIn } from '../../platform/text/address.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
@@ -45,6 +46,7 @@ export class ResponseLimitError extends KafkaError {
     super('NETWORK_EXCEPTION', message, { cause });
   }
 }
+registerTwin('ResponseLimitError', ResponseLimitError);
 
 export class RpcLink implements NodeLink, DirectoryLink {
   readonly url: string;

@@ -1,5 +1,6 @@
 /** Settles the promises returned by `send` and `sendMany` when their batches are acknowledged or fail. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ClientError, DeliveryError, isRetriable } from '../errors.ts';
 import { onAbort } from '../waiting.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
@@ -71,6 +72,7 @@ export class SendManyError extends ClientError {
     );
   }
 }
+registerTwin('SendManyError', SendManyError);
 
 /** Settles the single promise of a `sendMany` call. A record's tag is its index in the array. */
 export class ManyDelivery implements Delivery {

@@ -1,5 +1,6 @@
 /** Keeps a queue from using an unrelated topic that has the name of one of its own. Brokers report the owner. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
 import type { AdminCalls } from '../admin/calls.ts';
@@ -17,6 +18,7 @@ export class ForeignTopicError extends ClientError {
     this.role = role;
   }
 }
+registerTwin('ForeignTopicError', ForeignTopicError);
 
 /** `owner` is null if the broker is too old to report it. */
 export const isForeign = (queue: string, owner: string | null | undefined): boolean =>

@@ -1,5 +1,6 @@
 /** Builds the partitions of a ShareAcknowledge request from deliveries, and finds their results in the response. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
@@ -24,6 +25,7 @@ export class NotHeldError extends KafkaError {
     this.isDecided = isDecided;
   }
 }
+registerTwin('NotHeldError', NotHeldError);
 
 export function topicsFor(
   bySource: ReadonlyMap<SharePartition, Delivery[]>,

@@ -1,5 +1,6 @@
 /** A FIFO queue of responses that wait for their log entry to be committed and applied. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /**
@@ -11,6 +12,7 @@ export class UnknownOutcomeError extends KafkaError {
     super('NOT_CONTROLLER', 'leadership was lost before the change was committed; it may still take effect');
   }
 }
+registerTwin('UnknownOutcomeError', UnknownOutcomeError);
 
 export interface PendingReply {
   readonly index: number;

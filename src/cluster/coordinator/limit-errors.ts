@@ -4,6 +4,7 @@ import { discardAfter, type Isolation } from '../../platform/isolation.ts';
 import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import type { GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
@@ -20,6 +21,7 @@ export class LimitError extends KafkaError {
     this.limit = limit;
   }
 }
+registerTwin('LimitError', LimitError);
 
 interface Ports {
   readonly clock: Clock;

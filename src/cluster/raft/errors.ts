@@ -1,3 +1,5 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
+
 /** The reasons why a node does not start, or exits. An operator has to act on all of them but `STOPPED`. */
 export type RaftErrorCode =
   /** The metadata log is corrupt in a way that a crash cannot explain. */
@@ -23,6 +25,7 @@ export class RaftError extends Error {
     this.code = code;
   }
 }
+registerTwin('RaftError', RaftError);
 
 /** The leader's log lacks entries that this node knows to be committed. */
 export class CommitConflictError extends RaftError {
@@ -36,6 +39,7 @@ export class CommitConflictError extends RaftError {
     );
   }
 }
+registerTwin('CommitConflictError', CommitConflictError);
 
 /** Builds the error for a node whose protocol version is below the cluster's feature level. */
 export function tooOld(catalogueVersion: number): RaftError {

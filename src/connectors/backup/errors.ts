@@ -1,5 +1,7 @@
 /** The errors of backup operations. The object store reports its own failures as `ObjectStoreError`. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
+
 /**
  * `NOT_FOUND`: the store has no such complete backup. `UNSUPPORTED`: a newer release wrote it.
  * `INVALIDATED`: something that the operation relied on has changed, so it must start again.
@@ -18,3 +20,4 @@ export class BackupError extends Error {
     this.code = code;
   }
 }
+registerTwin('BackupError', BackupError);

@@ -6,6 +6,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../../protocol/bytes/bytes.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import type { CopiedLog } from '../../protocol/messages/mirror.ts';
@@ -31,6 +32,7 @@ import { addView } from '../backup/restore/partition-restorer.ts';
 export class Diverged extends Error {
   override readonly name = 'Diverged';
 }
+registerTwin('Diverged', Diverged);
 
 /** Consecutive batches for one append, all from the same leader epoch of the source. */
 export interface MirrorChunk {

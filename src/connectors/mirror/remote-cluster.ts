@@ -7,6 +7,7 @@ import { NodeDirectory } from '../../client/cluster/node-directory.ts';
 import { retryUntil } from '../../client/cluster/retry.ts';
 import type { ClientRuntime, NodeLink } from '../../client/cluster/rpc.ts';
 import { isRetriable } from '../../client/errors.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import type { Api } from '../../protocol/api.ts';
 import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
@@ -26,6 +27,7 @@ export class MirrorError extends ConnectorError<'MIRROR_FAILED'> {
     super('MIRROR_FAILED', message, '"odradek mirror status" shows the state of each topic.', options);
   }
 }
+registerTwin('MirrorError', MirrorError);
 
 /** A topic, with its partitions in order. */
 export type RemoteTopic = MetadataResponse['topics'][number] & { readonly name: string };

@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ConnectorError, SETUP_ADVICE, SetupError } from '../runtime/errors.ts';
 
 /** Identifies why a sink failed. `SINK_ADVICE` has the remedy for each code. */
@@ -34,6 +35,7 @@ export class SinkError extends ConnectorError<SinkErrorCode> {
     super(code, message, SINK_ADVICE[code], options);
   }
 }
+registerTwin('SinkError', SinkError);
 
 /** Rethrows an error, as a `SinkError` if it comes from the code that connectors share. */
 export function rethrowForSink(error: unknown): never {

@@ -2,6 +2,7 @@
 
 import type { ShownPause } from '../../client/sink-commits.ts';
 import { asError } from '../../platform/as-error.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { ConnectorError } from '../runtime/errors.ts';
@@ -29,6 +30,7 @@ export interface Pause extends ShownPause {
 
 /** A failure that need not stop the other partitions. */
 export class PartitionFailure extends SinkError {}
+registerTwin('PartitionFailure', PartitionFailure);
 
 /** Returns the pause after a failure of the work that began at the monotonic time `startMs`. */
 export function pauseAfter(previous: Pause | undefined, { code }: SinkError, startMs: number): Pause {

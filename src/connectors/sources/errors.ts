@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ConnectorError, SETUP_ADVICE } from '../runtime/errors.ts';
 
 /** Identifies why a source failed. `SOURCE_ADVICE` has the remedy for each code. */
@@ -39,3 +40,4 @@ export class SourceError extends ConnectorError<SourceErrorCode> {
     super(code, message, options.advice ?? SOURCE_ADVICE[code], options);
   }
 }
+registerTwin('SourceError', SourceError);

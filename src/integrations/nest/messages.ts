@@ -2,6 +2,7 @@
 
 import { BaseRpcContext } from '@nestjs/microservices';
 import type { HeadersInput, Job, OdradekClient, Queue } from '../../client/index.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { requestsOf } from '../../protocol/topics/nest-names.ts';
 
 /** A payload for `emit` or `send` that also has a key or headers. */
@@ -17,6 +18,7 @@ export class OdradekRecord<T = unknown> {
     this.options = options;
   }
 }
+registerTwin('OdradekRecord', OdradekRecord);
 
 /** The value of a handler's `@Ctx()` parameter. */
 export class OdradekContext extends BaseRpcContext<

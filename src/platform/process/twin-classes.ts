@@ -1,6 +1,7 @@
 /**
  * Makes `instanceof` work across copies of this package in one process: the ES modules and the CommonJS build, or
- * an application's bundle and an installed copy. The build registers the errors and the value classes.
+ * an application's bundle and an installed copy. Every exported error class is registered below its declaration, and
+ * so is each class whose instances one entry point creates and another tests.
  */
 
 type Class = abstract new (...args: never[]) => object;

@@ -2,6 +2,7 @@
 
 // The import is static: the library is CommonJS, so the bundler would not resolve its named exports otherwise.
 import { type Document, isScalar, LineCounter, parseDocument, visit, type YAMLError } from 'yaml';
+import { registerTwin } from '../process/twin-classes.ts';
 import { mayHoldPassword } from './passwords.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -16,6 +17,7 @@ export class ConfigTextError extends Error {
     this.line = line;
   }
 }
+registerTwin('ConfigTextError', ConfigTextError);
 
 export interface ConfigYaml {
   readonly document: Document;

@@ -5,6 +5,7 @@
  */
 
 import { RE2JSException, RE2Set } from 're2js';
+import { registerTwin } from '../process/twin-classes.ts';
 
 /** The default of `limits.regexSizeMax`. */
 export const REGEX_SIZE_MAX = 10_000;
@@ -34,6 +35,7 @@ export class PatternError extends Error {
     this.reason = reason;
   }
 }
+registerTwin('PatternError', PatternError);
 
 export interface PatternOptions {
   /** Whether the pattern must match the whole text, or any part of it. */

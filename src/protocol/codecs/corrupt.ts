@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { RecordBatchError } from '../errors/record-batch-error.ts';
 
 /** Returns the error for malformed compressed data. */
@@ -7,6 +8,7 @@ export function corrupt(what: string): RecordBatchError {
 
 /** Thrown when input, which may be valid, decompresses to more bytes than the caller allows. */
 export class DecompressionLimitError extends RecordBatchError {}
+registerTwin('DecompressionLimitError', DecompressionLimitError);
 
 /** Returns the error for a batch that exceeds the decompressed size limit. */
 export function tooLarge(bytesMax: number): DecompressionLimitError {

@@ -3,6 +3,7 @@
  * not enough, since a small request can be expensive to decode or to respond to.
  */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { KafkaError } from '../errors/errors.ts';
 
 /**
@@ -48,6 +49,7 @@ export class MessageLimitError extends KafkaError {
     this.limit = limit;
   }
 }
+registerTwin('MessageLimitError', MessageLimitError);
 
 /**
  * Limits the total number of array entries in a request, counting them before they are decoded. An entry can

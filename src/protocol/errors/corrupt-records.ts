@@ -1,5 +1,6 @@
 /** The error with which a log names corrupt offsets, so that a backup can continue after them. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { KafkaError } from './errors.ts';
 
 /** A range of offsets. `endOffset` is exclusive. */
@@ -19,3 +20,4 @@ export class CorruptRecords extends KafkaError implements Gap {
     this.endOffset = endOffset;
   }
 }
+registerTwin('CorruptRecords', CorruptRecords);

@@ -1,5 +1,6 @@
 /** `KafkaError` and lookups by error code. The codes are defined in `error-table.ts`. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { adviceFor } from './error-advice.ts';
 import { ERROR_TABLE, type ErrorAction, type ErrorName, type ErrorRow } from './error-table.ts';
 
@@ -54,6 +55,7 @@ export class KafkaError extends Error {
     this.advice = adviceFor(code, row.action);
   }
 }
+registerTwin('KafkaError', KafkaError);
 
 /** Looks up a numeric error code. Unknown codes map to `UNKNOWN_SERVER_ERROR`. */
 export function errorDefinition(errorCode: number): ErrorDefinition {

@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { type ErrorName, KafkaError } from './errors.ts';
 
 /**
@@ -22,3 +23,4 @@ export class InvalidRecords extends KafkaError {
     this.faults = faults;
   }
 }
+registerTwin('InvalidRecords', InvalidRecords);

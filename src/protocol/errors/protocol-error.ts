@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { ERROR_CODE } from './errors.ts';
 
 /**
@@ -11,6 +12,8 @@ export class ProtocolError extends Error {
   readonly retriable = false;
   readonly advice = 'Correct the value named in the error message.';
 }
+registerTwin('ProtocolError', ProtocolError);
 
 /** The content of a message does not match its length. The checksum excludes the length, so the sender may be correct. */
 export class FramingError extends ProtocolError {}
+registerTwin('FramingError', FramingError);

@@ -1,3 +1,5 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
+
 /**
  * The codecs import this file, and browsers load them on demand. An import of the error table would therefore move it
  * into a chunk of its own, which compresses worse.
@@ -18,3 +20,4 @@ export class RecordBatchError extends Error {
     this.code = code;
   }
 }
+registerTwin('RecordBatchError', RecordBatchError);

@@ -3,6 +3,7 @@
  * The broker does not use this file: see `record-cursor.ts`.
  */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { readUtf8 } from '../bytes/utf8.ts';
 import type { Decompressor } from '../codecs/decompression.ts';
 import { KafkaError } from '../errors/errors.ts';
@@ -57,6 +58,7 @@ export class BatchLimitError extends KafkaError {
     this.advice = `Seek to offset ${lastOffset + 1} to skip the batch.`;
   }
 }
+registerTwin('BatchLimitError', BatchLimitError);
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 

@@ -6,6 +6,7 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import type { Clock, Timers } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
 import { NODE_TRANSACTION_PREFIX } from '../../protocol/access/access.ts';
 import type { Api } from '../../protocol/api.ts';
@@ -68,6 +69,7 @@ export class UndeliverableRecords extends KafkaError {
     this.records = records;
   }
 }
+registerTwin('UndeliverableRecords', UndeliverableRecords);
 
 interface PartitionWrite {
   readonly topic: TopicImage;

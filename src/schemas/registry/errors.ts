@@ -1,3 +1,4 @@
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import type { RegisteredSchema } from './schema.ts';
 
 /**
@@ -15,6 +16,7 @@ export class RegistryError extends Error {
     this.status = status;
   }
 }
+registerTwin('RegistryError', RegistryError);
 
 /** Confluent's error code for a schema that is too large for a record of `_schemas`. */
 export const TOO_LARGE = 42209;

@@ -1,5 +1,6 @@
 /** An HTTP client for the Confluent Schema Registry API. Works in Node.js and in browsers. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
 import { limited, type RegistryCallOptions, RegistryHttp, type RegistryOptions } from './registry-http.ts';
 
@@ -289,6 +290,7 @@ export class SchemaRegistry {
     return [deleted].flat();
   }
 }
+registerTwin('SchemaRegistry', SchemaRegistry);
 
 /** Returns the query string that requests the binary form of a Protobuf schema. */
 const formatQuery = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');

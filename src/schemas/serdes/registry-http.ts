@@ -2,6 +2,7 @@
 
 import { bounded, type CallOptions } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { parseUrl, quotedUrl } from '../../platform/text/passwords.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import { bytesOf, toBase64 } from '../../protocol/access/scram.ts';
@@ -35,6 +36,7 @@ export class SchemaRegistryError extends Error {
     this.errorCode = errorCode;
   }
 }
+registerTwin('SchemaRegistryError', SchemaRegistryError);
 
 /** Connection options for a schema registry. */
 export interface RegistryOptions {

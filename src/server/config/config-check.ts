@@ -1,4 +1,5 @@
 import type * as z from 'zod';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { HIDDEN, keyWithoutValue, mayHoldPassword, withoutPasswords } from '../../platform/text/passwords.ts';
 import { configSchema, type NodeConfig, type NodeConfigInput } from './config.ts';
@@ -14,6 +15,7 @@ export class ConfigError extends Error {
     super(withoutPasswords(message), options);
   }
 }
+registerTwin('ConfigError', ConfigError);
 
 /** A validation error for one config key. */
 export interface ConfigProblem {

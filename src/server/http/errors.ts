@@ -1,6 +1,7 @@
 /** Maps the errors of the lower layers to HTTP statuses. */
 
 import { ClientError } from '../../client/errors.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors/errors.ts';
 import { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
 import { RpcError } from '../../transport/rpc/rpc-error.ts';
@@ -29,6 +30,7 @@ export class HttpError extends Error {
     return { code: this.code, message: this.message, retriable: this.retriable };
   }
 }
+registerTwin('HttpError', HttpError);
 
 export const badRequest = (message: string): HttpError => new HttpError(400, 'INVALID_REQUEST', message);
 export const invalidRecord = (message: string): HttpError => new HttpError(422, 'INVALID_RECORD', message);

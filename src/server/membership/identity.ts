@@ -1,4 +1,5 @@
 import type { Disk, Random } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { uuidFrom } from '../../protocol/bytes/uuid.ts';
 import { makeDirectory } from '../../storage/log/files/file-helpers.ts';
 import type { ExpandedVariables } from '../config/config.ts';
@@ -30,6 +31,7 @@ export class IdentityError extends Error {
   override readonly name = 'IdentityError';
   readonly code = 'FOREIGN_DATA_DIR';
 }
+registerTwin('IdentityError', IdentityError);
 
 /**
  * Creates the data directory durably. An existing directory is synced too, because a killed process may have

@@ -10,6 +10,7 @@ import type { LogBase } from '../../cluster/raft/log-view.ts';
 import { DEFAULT_STORAGE_LIMITS, RaftStorage } from '../../cluster/raft/storage.ts';
 import type { ReplicaKey, VoterSet } from '../../cluster/raft/types.ts';
 import type { Platform } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
 import { readIdentity } from '../membership/identity.ts';
@@ -23,6 +24,7 @@ export type RecoveryPorts = Pick<Platform, 'disk' | 'clock' | 'timers' | 'random
 export class QuorumRecoveryError extends Error {
   override readonly name = 'QuorumRecoveryError';
 }
+registerTwin('QuorumRecoveryError', QuorumRecoveryError);
 
 /** The metadata of a stopped node. */
 export interface StoppedNode {

@@ -1,6 +1,7 @@
 /** What all object stores share: the port, its errors, the rules for names, and a read-only view. */
 
 import type { ReadableObjectStore } from '../../platform/object-store-port.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 
 export type * from '../../platform/object-store-port.ts';
 
@@ -23,6 +24,7 @@ export class ObjectStoreError extends Error {
     this.objectName = objectName;
   }
 }
+registerTwin('ObjectStoreError', ObjectStoreError);
 
 /** An object cannot be read until an operator retrieves it from an archive. */
 export class ArchivedObjectError extends ObjectStoreError {
@@ -31,6 +33,7 @@ export class ArchivedObjectError extends ObjectStoreError {
     super('denied', name, `the object ${name} in ${location} is archived; ${remedy}`);
   }
 }
+registerTwin('ArchivedObjectError', ArchivedObjectError);
 
 /** Returns whether `error` is an `ObjectStoreError`, optionally of one kind. */
 export function isStoreError(error: unknown, kind?: StoreErrorKind): error is ObjectStoreError {

@@ -6,6 +6,7 @@
 import { asError } from '../../platform/as-error.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Clock, DiskFile } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 import { PAGE_BYTES, type Page } from './page.ts';
 import type { PageCache } from './page-cache.ts';
@@ -28,6 +29,7 @@ export class StoreClosedError extends KafkaError {
     super('NOT_LEADER_OR_FOLLOWER', 'the store is being reopened');
   }
 }
+registerTwin('StoreClosedError', StoreClosedError);
 
 export interface PageFileHost {
   readonly clock: Pick<Clock, 'monotonicMs'>;

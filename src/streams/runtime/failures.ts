@@ -2,6 +2,7 @@
 
 import { ClientError, isRetriable, mustRejoin } from '../../client/errors.ts';
 import { asError, asText } from '../../platform/as-error.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { KafkaError } from '../../protocol/errors/errors.ts';
 
 /** An application cannot run, or a query has failed. The message gives the cause and the remedy. */
@@ -25,6 +26,7 @@ export class StreamsError extends Error {
     this.code = code;
   }
 }
+registerTwin('StreamsError', StreamsError);
 
 /** Rejects a change that may be valid once the instances of another version have stopped. */
 export class OverlapError extends StreamsError {
@@ -32,9 +34,11 @@ export class OverlapError extends StreamsError {
     super('INCOMPATIBLE_CHANGE', message, options);
   }
 }
+registerTwin('OverlapError', OverlapError);
 
 /** Makes the instance discard its uncommitted work and continue from its last commit. */
 export class RestartError extends Error {}
+registerTwin('RestartError', RestartError);
 
 /** A message may quote a record of any size, so it is truncated for logs and headers. */
 const REASON_LENGTH_MAX = 1_000;

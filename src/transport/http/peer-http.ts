@@ -11,6 +11,7 @@ import {
   type ServerResponse,
 } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 
 const CONNECTIONS_MAX = 1_024;
 const CONNECTIONS_PER_PEER_MAX = 8;
@@ -24,6 +25,7 @@ const REASONS = {
 
 /** A failure that a retry would repeat. */
 export class PeerRejection extends Error {}
+registerTwin('PeerRejection', PeerRejection);
 
 interface Address {
   readonly host: string;

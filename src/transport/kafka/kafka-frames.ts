@@ -1,5 +1,6 @@
 /** Splits a byte stream into Kafka frames, each prefixed with a 4-byte big-endian size. It performs no I/O. */
 
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import { readInt32 } from '../../protocol/bytes/bytes.ts';
 import { FrameBuffer, POOLED_BYTES_MIN } from '../tcp/frame-buffer.ts';
@@ -14,11 +15,13 @@ const FRAME_BYTES_MIN = 8;
 export class FrameError extends Error {
   override readonly name: string = 'FrameError';
 }
+registerTwin('FrameError', FrameError);
 
 /** A frame exceeds the size limit but may otherwise be valid. */
 export class OversizedFrameError extends FrameError {
   override readonly name = 'OversizedFrameError';
 }
+registerTwin('OversizedFrameError', OversizedFrameError);
 
 /**
  * Reassembles frames from socket chunks. A frame within one chunk is returned as a view. A frame that spans

@@ -1,4 +1,5 @@
 import type { CloseReason } from '../../platform/ports.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { api } from '../../protocol/api.ts';
 import { int16, string, struct } from '../../protocol/schema.ts';
 
@@ -40,6 +41,7 @@ export class RpcError extends Error {
     return this.code === 'disconnected' || this.code === 'timeout' || this.code === 'overloaded';
   }
 }
+registerTwin('RpcError', RpcError);
 
 /**
  * The generic error response, sent if the API or version is unsupported, the body is malformed, or the

@@ -1,5 +1,6 @@
 /** The options and results of adding, delaying and scheduling jobs. */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { ClientError, isRetriable } from '../../errors.ts';
 import type { HeadersInput } from '../../producer/record.ts';
@@ -107,6 +108,7 @@ export class AddManyError extends ClientError {
     this.results = results;
   }
 }
+registerTwin('AddManyError', AddManyError);
 
 /** The options of `queue.schedule`. */
 export interface ScheduleOptions<Priority = UncheckedPriority>

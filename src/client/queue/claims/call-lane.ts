@@ -1,6 +1,7 @@
 /** The ordered calls of one session. It has one batch in flight, and repeats that under the same number. */
 
 import { asError } from '../../../platform/as-error.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { errorFor } from '../../../protocol/errors/errors.ts';
 import {
   type CallBatch,
@@ -26,6 +27,7 @@ export class JobConflictError extends ClientError {
     this.reason = reason;
   }
 }
+registerTwin('JobConflictError', JobConflictError);
 
 export interface LaneOptions {
   /** The time for which a batch is retried. It may be infinite. */

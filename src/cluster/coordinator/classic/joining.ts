@@ -1,5 +1,6 @@
 /** Validates JoinGroup requests and builds classic members from them. */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts';
 import type { ClientInfo } from '../decision.ts';
@@ -30,6 +31,7 @@ export class JoinRejection extends KafkaError {
     this.memberId = memberId;
   }
 }
+registerTwin('JoinRejection', JoinRejection);
 
 /** Throws unless the member has the group's protocol type and shares a protocol with all other members. */
 export function checkProtocols(

@@ -4,6 +4,7 @@ import type { Admin } from '../../../client/admin/admin.ts';
 import type { Cluster } from '../../../client/cluster/cluster.ts';
 import { ALL_BROKERS, DEFAULT_FACTOR } from '../../../cluster/metadata/broker-configs.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
@@ -65,6 +66,7 @@ export class LossError extends RestoreError {
     this.plan = plan;
   }
 }
+registerTwin('LossError', LossError);
 
 /** Plans a restore, and has the controller validate it. @throws RestoreError, BackupError, ObjectStoreError, KafkaError */
 export async function planRestore(

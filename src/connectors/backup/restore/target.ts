@@ -7,6 +7,7 @@ import type { Attempt } from '../../../client/cluster/rpc.ts';
 import { isRetriable } from '../../../client/errors.ts';
 import { abortedError } from '../../../client/waiting.ts';
 import { asError } from '../../../platform/as-error.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import type { Api } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../../protocol/feature-levels.ts';
@@ -21,6 +22,7 @@ const REQUEST_ENTRIES = 500;
 export class RestoreError extends Error {
   override readonly name = 'RestoreError';
 }
+registerTwin('RestoreError', RestoreError);
 
 /** Controls the steps of a restore. */
 export interface TargetOptions {

@@ -1,5 +1,6 @@
 /** The interface that S3, Google Cloud Storage and HDFS implement for the file sinks. */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { SinkError } from '../errors.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
@@ -26,3 +27,4 @@ export class AccessDenied extends SinkError {
     super('STORE_REFUSES', message, options);
   }
 }
+registerTwin('AccessDenied', AccessDenied);

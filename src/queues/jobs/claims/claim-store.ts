@@ -6,6 +6,7 @@
 import * as z from 'zod';
 import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
 import { assert } from '../../../platform/assert.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
@@ -124,6 +125,7 @@ export class JobConflict extends Error {
     this.reason = reason;
   }
 }
+registerTwin('JobConflict', JobConflict);
 
 const count = z.number().min(0);
 const tally = z.object({ count, sinceMs: z.number(), earlierCount: count });

@@ -1,5 +1,7 @@
 /** The common interface of the schema formats. Implementations do no I/O. */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
+
 /** A schema format, as named by the `schemaType` field of the registry API. */
 export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF';
 
@@ -49,3 +51,4 @@ export interface SchemaFormat<Parsed = unknown> {
 export class InvalidSchema extends Error {
   override readonly name = 'InvalidSchema';
 }
+registerTwin('InvalidSchema', InvalidSchema);

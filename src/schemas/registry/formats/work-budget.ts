@@ -7,6 +7,8 @@
  * without a budget.
  */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
+
 export interface SchemaLimits {
   /**
    * The CPU budget of one request, from the setting `registry.workMax`. One unit is about the work of parsing
@@ -21,6 +23,7 @@ export interface SchemaLimits {
 export class TooExpensive extends Error {
   override readonly name = 'TooExpensive';
 }
+registerTwin('TooExpensive', TooExpensive);
 
 let limits: SchemaLimits = { workMax: Number.POSITIVE_INFINITY };
 let spent = 0;

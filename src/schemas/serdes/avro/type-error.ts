@@ -1,4 +1,5 @@
 import { isPlainObject } from '../../../platform/plain-object.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import type { AvroType, NamedType, UnionType } from '../../registry/formats/avro/types.ts';
 import { ambiguity } from '../record-types.ts';
 import { branchName } from './model.ts';
@@ -25,6 +26,7 @@ export class AvroTypeError extends TypeError {
     this.message = `${this.#path.replace(/^\./, '')} ${this.#reason}`;
   }
 }
+registerTwin('AvroTypeError', AvroTypeError);
 
 /** Thrown for a value that several branches of a union accept, instead of guessing its type. */
 export class AmbiguousValue extends AvroTypeError {
@@ -34,6 +36,7 @@ export class AmbiguousValue extends AvroTypeError {
     super(type, value, `it ${typeof value === 'object' ? ambiguity(names) : wrapping}`);
   }
 }
+registerTwin('AmbiguousValue', AmbiguousValue);
 
 export function within(step: string, error: unknown): unknown {
   if (error instanceof AvroTypeError) error.addStep(step);

@@ -8,6 +8,7 @@ import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import {
   isEqual,
@@ -110,6 +111,7 @@ export class MechanismUnavailableError extends KafkaError {
     super('UNSUPPORTED_SASL_MECHANISM', message);
   }
 }
+registerTwin('MechanismUnavailableError', MechanismUnavailableError);
 
 const DEFAULT_LIMITS = { loginFailureRatePerAddressMax: 10, bytesBeforeLoginMax: 2 ** 20 };
 const NO_PLAINTEXT: PlaintextRule = { isAllowed: false, configKey: 'security.allowPlaintextCredentials' };

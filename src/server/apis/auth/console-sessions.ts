@@ -4,6 +4,7 @@ import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { ScramCredentialImage } from '../../../cluster/metadata/sections/scram-credentials.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import type { Clock, Random } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import {
   bytesOf,
   isEqual,
@@ -47,6 +48,7 @@ export class SessionUncheckedError extends KafkaError {
     super('BROKER_NOT_AVAILABLE', 'this node cannot confirm the console session with the controller');
   }
 }
+registerTwin('SessionUncheckedError', SessionUncheckedError);
 
 type NewSession = NonNullable<RequestOf<typeof AlterConsoleSessions>['added']>;
 

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { TokenBucket } from '../../../platform/time/token-bucket.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 
@@ -14,6 +15,7 @@ export class TooManyFailuresError extends KafkaError {
     );
   }
 }
+registerTwin('TooManyFailuresError', TooManyFailuresError);
 
 interface Source {
   readonly failures: TokenBucket;

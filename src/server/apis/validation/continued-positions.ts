@@ -2,6 +2,7 @@
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { queueOfStatuses } from '../../../cluster/metadata/queue-topics.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { ZERO_UUID } from '../../../protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { continuedEnd } from '../../../protocol/recovery/lineage.ts';
@@ -21,6 +22,7 @@ export class LostPosition extends KafkaError {
     this.endOffset = endOffset;
   }
 }
+registerTwin('LostPosition', LostPosition);
 
 /** Returns the request in terms of the current topic, or unchanged if that does not continue the requested one. */
 export function continuedRequest(image: MetadataImage, request: OpenRequest): OpenRequest | KafkaError {

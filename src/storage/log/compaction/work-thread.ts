@@ -2,6 +2,7 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import type { BackgroundThread, Disk } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
@@ -19,6 +20,7 @@ export class ThreadFailed extends KafkaError {
     super('KAFKA_STORAGE_ERROR', `the compaction thread failed: ${cause.message}`, { cause });
   }
 }
+registerTwin('ThreadFailed', ThreadFailed);
 
 export async function beginOn(thread: BackgroundThread, run: CompactionRun): Promise<CompactionWork> {
   const call = async (request: WorkRequest) => {

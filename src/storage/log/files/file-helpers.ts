@@ -1,6 +1,7 @@
 /** Helpers for writing files safely and for classifying disk errors. */
 
 import { type Disk, DiskError, type DiskFile } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 
 const NO_ROOM: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE']);
 
@@ -105,6 +106,7 @@ export class FailedSync extends DiskError {
     super('EIO', cause.path, `fsync failed: ${cause.message}`, { cause });
   }
 }
+registerTwin('FailedSync', FailedSync);
 
 /** Makes a file durable. @throws FailedSync */
 export async function syncFile(file: DiskFile): Promise<void> {

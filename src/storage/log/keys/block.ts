@@ -6,6 +6,7 @@
 import { assert } from '../../../platform/assert.ts';
 import { nodeDigests } from '../../../platform/crypto/digests.ts';
 import { pooledBytes } from '../../../platform/node-bytes.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 
 /** The position of each field in an entry. All numbers are little-endian. */
 export const ENTRY = {
@@ -45,6 +46,7 @@ const FILTER_PROBES = 6;
 
 /** A checksum or the structure of an index file is wrong. The log itself may be valid. */
 export class CorruptIndex extends Error {}
+registerTwin('CorruptIndex', CorruptIndex);
 
 /** Returns the bytes under which a key is indexed. */
 export function indexKeyOf(key: Uint8Array): Uint8Array {

@@ -2,6 +2,7 @@
 
 import { asError } from '../../../platform/as-error.ts';
 import { DiskError } from '../../../platform/ports.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import type { Slabs } from '../../../platform/slabs.ts';
 import { isDiskFull } from '../files/file-helpers.ts';
 import { type Block, CorruptIndex, compareKeys, ENTRY } from './block.ts';
@@ -46,6 +47,7 @@ export class UnreadableRun extends Error {
     this.run = run;
   }
 }
+registerTwin('UnreadableRun', UnreadableRun);
 
 /** Reads all entries of a run in order, a group at a time and past the cache. */
 class RunInput {

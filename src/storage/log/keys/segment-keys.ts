@@ -1,6 +1,7 @@
 /** The key index of one segment: a chain of runs that covers its records from the first one on, without gaps. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import type { Slabs } from '../../../platform/slabs.ts';
 import {
   ATTRIBUTE,
@@ -49,6 +50,7 @@ export class InvalidBatch extends Error {
     this.offset = offset;
   }
 }
+registerTwin('InvalidBatch', InvalidBatch);
 
 const markOf = (header: RecordBatchHeader, position: number): BatchMark => ({
   position,

@@ -1,6 +1,7 @@
 /** Reads complete batches from a log's segment files in large chunks, and locates batches by offset. */
 
 import { asError } from '../../../platform/as-error.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { KafkaError } from '../../../protocol/errors/errors.ts';
 import {
   lastOffsetOf,
@@ -430,6 +431,7 @@ export class CorruptSegment extends Error {
     this.offset = offset;
   }
 }
+registerTwin('CorruptSegment', CorruptSegment);
 
 /**
  * Returns whether the search for aborted transactions can stop at this segment, because no later marker can

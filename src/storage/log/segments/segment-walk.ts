@@ -1,5 +1,6 @@
 /** Reads whole segments for compaction and scrubbing, in small, throttled steps. */
 
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { CorruptSegment, type LogReader } from '../reading/log-reader.ts';
 import type { Segment } from './segment.ts';
 import type { ScanStart, SegmentScan } from './segment-scan.ts';
@@ -17,6 +18,7 @@ export interface Throttle {
  * has to stop.
  */
 export class Interrupted extends Error {}
+registerTwin('Interrupted', Interrupted);
 
 export class Walk {
   readonly #reader: LogReader;

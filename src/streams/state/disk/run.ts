@@ -5,6 +5,7 @@
 
 import { firstIndex } from '../../../platform/binary-search.ts';
 import type { CacheFile } from '../../../platform/disk/cache-files.ts';
+import { registerTwin } from '../../../platform/process/twin-classes.ts';
 import { deflateText, inflateText } from '../../../platform/text/deflated-text.ts';
 import { crc32c } from '../../../protocol/bytes/crc32c.ts';
 import { filterOf, hashOfKey, mayContain } from './filter.ts';
@@ -43,6 +44,7 @@ const pieceAt = <T>(pointer: Pointer): Piece<T> => ({ pointer, value: undefined,
 const BLOCK_BYTES = 200;
 
 export class CorruptionError extends Error {}
+registerTwin('CorruptionError', CorruptionError);
 
 export class RunWriter {
   readonly id: number;
