@@ -23,6 +23,7 @@ WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 COPY esbuild.config.mjs ./
+COPY config/build ./config/build
 COPY config/release ./config/release
 COPY src ./src
 # npm prune would remove the sinks' client libraries, which are optional peers. Making them dependencies keeps their locked versions.

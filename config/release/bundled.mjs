@@ -18,6 +18,9 @@ const EMBEDDED = {
 /** Returns the package URL, by which vulnerability scanners identify a package. */
 export const purlOf = (name, version) => `pkg:npm/${name.replace('@', '%40')}@${version}`;
 
+/** Returns the directory of the package that contains a file, or undefined for a file of our own. */
+export const packageRootOf = (path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0];
+
 /**
  * Records the packages in a target's esbuild metafile, and updates dist/licenses.txt.
  * @throws if a package has no license notice
@@ -36,7 +39,7 @@ export const bundledPackages = () =>
 export function packagesOf({ inputs }) {
   const directoriesByRoot = new Map();
   for (const path of Object.keys(inputs).sort()) {
-    const root = /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0];
+    const root = packageRootOf(path);
     if (!root) continue;
     const directories = directoriesByRoot.get(root) ?? new Set([root]);
     // A subdirectory can have a license of its own.

@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
+import { registerTwin } from '../platform/process/twin-classes.ts';
 import { nearest } from '../platform/text/nearest.ts';
 import { mayHoldPassword, withoutPasswords } from '../platform/text/passwords.ts';
 import { printable, printableLines } from '../platform/text/printable.ts';
@@ -16,15 +17,19 @@ export class UsageError extends Error {
     this.advice = advice;
   }
 }
+registerTwin('UsageError', UsageError);
 
 /** A failure whose message keeps its line breaks, such as a list of problems. */
 export class MultilineError extends Error {}
+registerTwin('MultilineError', MultilineError);
 
 /** Applies the settings shared by all commands: strict parsing, help and usage errors. */
 export function usage<T>(command: Argv<T>, name: string): Argv<T> {
   return (
     command
       .scriptName(name)
+      // Otherwise yargs translates its part of the help and of the errors, which `rewordUsageError` parses.
+      .locale('en')
       // An option with `nargs: 1` consumes the next word, even if it begins with a dash.
       .parserConfiguration({ 'nargs-eats-options': true })
       .strict()

@@ -5,6 +5,7 @@
  */
 
 import type { Logger } from './ports.ts';
+import { importAddon } from './process/addons.ts';
 
 interface Compressor {
   compress(bytes: Uint8Array, level?: number): Uint8Array;
@@ -60,7 +61,7 @@ const hasZstd = (zlib: object): zlib is ZstdOfZlib => 'zstdCompressSync' in zlib
 /** Loads a codec for raw Snappy blocks, without framing. */
 export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
-    const { compressSync, uncompressSync } = await import('snappy');
+    const { compressSync, uncompressSync } = await importAddon<typeof import('snappy')>('snappy');
     return selfTested({
       compress: (bytes) => plain(compressSync(bytes)),
       uncompress: (bytes) => plain(uncompressSync(bytes) as Buffer),
@@ -74,7 +75,8 @@ export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | un
 /** Loads a codec for complete LZ4 frames. */
 export async function nativeLz4(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
-    const { compressFrameSync, decompressFrameSync } = await import('lz4-napi');
+    const { compressFrameSync, decompressFrameSync } =
+      await importAddon<typeof import('lz4-napi')>('lz4-napi');
     return selfTested({
       compress: (bytes) => plain(compressFrameSync(asBuffer(bytes))),
       uncompress: (bytes) => plain(decompressFrameSync(asBuffer(bytes))),

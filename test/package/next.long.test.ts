@@ -7,6 +7,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { npmProject } from '../compat/client-packages.ts';
 import { scratchDirectory } from '../scratch.ts';
+import { installedDependencies } from './support.ts';
 
 const installed = npmProject('next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1');
 
@@ -31,9 +32,7 @@ describe.skipIf(!installed)('a Next.js route handler without a next.config', () 
     const copy = (from: string, to: string) => cpSync(from, join(cwd, to), { recursive: true });
     copy(String(installed), '.');
     for (const name of ['package.json', 'dist']) copy(name, `node_modules/odradek/${name}`);
-    // The packages that the build leaves external, with their native addons.
-    for (const name of ['@antoniomuso', '@napi-rs', '@node-rs', 'lz4-napi', 'snappy'])
-      copy(`node_modules/${name}`, `node_modules/${name}`);
+    for (const path of installedDependencies()) copy(path, path);
     mkdirSync(join(cwd, 'app/events'), { recursive: true });
     writeFileSync(join(cwd, 'app/events/route.js'), ROUTE);
     return () => rmSync(cwd, { recursive: true });

@@ -60,7 +60,10 @@ test('the SBOM and the notices cover every bundle, and the checksums cover every
     properties.map(({ value }) => value).join(),
   ]);
   expect(Object.fromEntries(deliveries)).toMatchObject({
-    yargs: 'bundled',
+    yargs: 'installed',
+    msgpackr: 'installed',
+    ws: 'bundled,installed',
+    yaml: 'bundled',
     preact: 'bundled',
     '@msgpack/msgpack': 'bundled',
     jose: 'bundled,installed',

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { installerEnv } from '../compat/client-packages.ts';
@@ -45,6 +45,14 @@ export async function packBuild(directory: string): Promise<string> {
       filter: (path) => !/\.compiled|\/dist\/(release|site)$/.test(path),
     });
   return join(copy, (await run(copy, 'npm', 'pack', '--ignore-scripts', '--silent')).trim());
+}
+
+/** Returns the directories that an installation of the package adds to node_modules, for a test that does without npm. */
+export function installedDependencies(): string[] {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  return Object.keys(packages).filter(
+    (path) => path.lastIndexOf('node_modules/') === 0 && !packages[path].dev && existsSync(join(root, path)),
+  );
 }
 
 /** Creates a project in a new directory, and installs a tarball or git URL in it. */

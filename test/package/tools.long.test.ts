@@ -88,8 +88,8 @@ beforeAll(async () => {
   return () => rmSync(home, { recursive: true });
 });
 
-test('the package and its dependencies have less than 37 MiB', () => {
-  expect(installedKiB).toBeLessThan(37 * 1024);
+test('the package and its dependencies have less than 55 MiB', () => {
+  expect(installedKiB).toBeLessThan(55 * 1024);
 });
 
 describe.skipIf(!nest)('Jest', () => {

@@ -96,8 +96,9 @@ export function installToday(dir: string): void {
   for (const name of ['dist', 'bin']) symlinkSync(join(ROOT, name), join(dir, name));
   symlinkSync(ROOT, join(dir, 'node_modules/odradek'));
   // The tests of Bun and Deno link this directory as the package.
-  const { exports } = manifestOf(ROOT);
-  writeFileSync(join(dir, 'package.json'), JSON.stringify({ name: 'application', type: 'module', exports }));
+  const { exports, imports } = manifestOf(ROOT);
+  const manifest = { name: 'application', type: 'module', exports, imports };
+  writeFileSync(join(dir, 'package.json'), JSON.stringify(manifest));
 }
 
 /** Returns the paths that differ between two commits, or between one commit and the working tree. */

@@ -3,8 +3,10 @@
 import type { Client, ClientConfig } from 'pg';
 import { asError } from '../../platform/as-error.ts';
 import { environment } from '../../platform/process/environment.ts';
+import { checkPeer } from '../../platform/process/peers.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import { peerImportError } from '../runtime/errors.ts';
 import { hostsOf } from './hosts.ts';
 import { type PasswordSettings, passwordReaderOf } from './password.ts';
 import { faultOf, reasonOf, stateOf } from './sql-states.ts';
@@ -177,3 +179,13 @@ export const announcedPidOf = (client: Client): number =>
   (client as Client & { processID: number }).processID;
 
 const toFront = <T>(first: T, all: readonly T[]): T[] => [first, ...all.filter((other) => other !== first)];
+
+/** @throws SetupError `MISSING_PACKAGE` if the package is not installed */
+export async function loadPg() {
+  checkPeer('pg');
+  try {
+    return await import('pg');
+  } catch (cause) {
+    throw peerImportError('pg', cause);
+  }
+}

@@ -1,6 +1,6 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Logger } from '../../platform/ports.ts';
-import { checkPeer } from '../../platform/process/peers.ts';
+import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { withoutPasswords } from '../../platform/text/passwords.ts';
 
 /** The errors that stop a connector. */
@@ -21,6 +21,7 @@ export class ConnectorError<Code extends string = string> extends Error {
     this.advice = advice;
   }
 }
+registerTwin('ConnectorError', ConnectorError);
 
 export const SETUP_ADVICE = {
   INVALID_CONFIG: 'Correct the configuration keys that the message names.',
@@ -33,23 +34,16 @@ export class SetupError extends ConnectorError<keyof typeof SETUP_ADVICE> {
     super(code, message, SETUP_ADVICE[code], options);
   }
 }
+registerTwin('SetupError', SetupError);
 
 /**
- * Loads a client library, which is an optional peer dependency.
- * @throws SetupError `MISSING_PACKAGE`
+ * Returns the error to throw if the import of a client library fails: `MISSING_PACKAGE`, or else the cause. Each import
+ * of such an optional peer has its own `try` block, because a bundler otherwise fails if the package is not installed.
  */
-export async function loadPeerDependency<Library>(
-  name: string,
-  load: () => Promise<Library>,
-): Promise<Library> {
-  checkPeer(name);
-  try {
-    return await load();
-  } catch (cause) {
-    const remedy = remedyFor(name, asError(cause));
-    if (!remedy) throw cause;
-    throw new SetupError('MISSING_PACKAGE', `this connector needs the package ${name}: ${remedy}`, { cause });
-  }
+export function peerImportError(name: string, cause: unknown): unknown {
+  const remedy = remedyFor(name, asError(cause));
+  if (!remedy) return cause;
+  return new SetupError('MISSING_PACKAGE', `this connector needs the package ${name}: ${remedy}`, { cause });
 }
 
 function remedyFor(name: string, { code, message }: Error & { readonly code?: unknown }): string | undefined {

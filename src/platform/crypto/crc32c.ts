@@ -1,4 +1,5 @@
 import type { Logger } from '../ports.ts';
+import { importAddon } from '../process/addons.ts';
 
 /** Computes the CRC-32C of `bytes[start, end)`, continuing from the checksum `before`. */
 type Crc32c = (bytes: Uint8Array, start: number, end: number, before: number) => number;
@@ -18,7 +19,7 @@ export async function installNativeCrc32c(
   logger: Logger,
 ): Promise<void> {
   try {
-    const { crc32c } = await import('@node-rs/crc32');
+    const { crc32c } = await importAddon<typeof import('@node-rs/crc32')>('@node-rs/crc32');
     if (crc32c(CHECK_TEXT) !== CHECK_SUM) throw new Error('the native CRC-32C failed its self-test');
     install((bytes, start, end, before) =>
       end - start < NATIVE_BYTES_MIN

@@ -5,6 +5,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Database, RootDatabase } from 'lmdb';
 import { DiskError } from '../ports.ts';
+import { importAddon } from '../process/addons.ts';
 import { checkPeer } from '../process/peers.ts';
 import { lockDirectory } from './directory-lock.ts';
 
@@ -34,7 +35,7 @@ export class LmdbTables {
   /** Opens the first numbered subdirectory that is not in use, so that processes can share a configuration. */
   static async open(...directory: string[]): Promise<LmdbTables> {
     checkPeer('lmdb');
-    const { open } = await import('lmdb').catch((cause: unknown) => {
+    const { open } = await importAddon<typeof import('lmdb')>('lmdb').catch((cause: unknown) => {
       throw new Error('the package lmdb cannot be loaded; run "npm install lmdb"', { cause });
     });
     for (let slot = 0; ; slot++) {

@@ -19,13 +19,19 @@ export async function openObjectStore(
   if (invalid) throw new ObjectStoreError('denied', '', `the object store's ${invalid.join(' ')}`);
   const bucket = bucketOf(settings.url);
   if (!bucket) return new DirectoryStore(settings.url, nodeTimers);
-  checkPeer('@aws-sdk/client-s3');
-  const sdk = await import('@aws-sdk/client-s3').catch((cause: NodeJS.ErrnoException) => {
-    // The code differs between `import` (the library) and `require` (the bundled CLI).
-    if (!cause.code?.endsWith('MODULE_NOT_FOUND')) throw cause;
-    const message = `${settings.url} requires the package @aws-sdk/client-s3: npm install @aws-sdk/client-s3`;
-    throw new ObjectStoreError('denied', '', message, { cause });
-  });
+  const sdk = await loadSdk(settings.url);
   const { S3Store } = await import('./s3-store.ts');
   return new S3Store(sdk, bucket, settings, nodeTimers, onRetry);
+}
+
+async function loadSdk(url: string) {
+  checkPeer('@aws-sdk/client-s3');
+  try {
+    return await import('@aws-sdk/client-s3');
+  } catch (cause) {
+    // The code differs between `import` (the library) and `require` (the bundled CLI).
+    if (!(cause as NodeJS.ErrnoException).code?.endsWith('MODULE_NOT_FOUND')) throw cause;
+    const message = `${url} requires the package @aws-sdk/client-s3: npm install @aws-sdk/client-s3`;
+    throw new ObjectStoreError('denied', '', message, { cause });
+  }
 }

@@ -7,7 +7,7 @@ import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../../src/client/node.ts';
 import { node22, nodeSince } from '../../compat/client-packages.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
-import { run } from '../../package/support.ts';
+import { installedDependencies, run } from '../../package/support.ts';
 import { root } from '../support/bin.ts';
 import { startDev } from '../support/dev.ts';
 import { Project } from './project.ts';
@@ -118,9 +118,9 @@ test.skipIf(!hasPostgres)(
 );
 
 test('without tsx, TypeScript fails with the remedy, and JavaScript loads', SLOW, async () => {
-  const project = new Project({ 'app.ts': '', 'app.mjs': declaration('') }).link('@node-rs');
+  const project = new Project({ 'app.ts': '', 'app.mjs': declaration('') }).link();
   const home = join(project.directory, 'copy');
-  for (const name of ['bin', 'dist/programs', 'package.json'])
+  for (const name of ['bin', 'dist/programs', 'package.json', ...installedDependencies()])
     cpSync(join(root, name), join(home, name), { recursive: true });
   expect(await project.start(DEV, { home }).ended).toEqual({
     status: 2,

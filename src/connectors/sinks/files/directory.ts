@@ -4,7 +4,8 @@
  */
 
 import type { Logger } from '../../../platform/ports.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
+import { checkPeer } from '../../../platform/process/peers.ts';
+import { peerImportError } from '../../runtime/errors.ts';
 import type { SinkRecord } from '../store.ts';
 import { hasLogicalTypes } from './contents.ts';
 import type { Content, Directory, Format } from './format.ts';
@@ -24,7 +25,14 @@ export const contentTypeOf = ({ format, compression }: FileSinkSettings): string
  * Loads the optional `hyparquet-writer` package.
  * @throws SinkError `MISSING_PACKAGE` if it is not installed
  */
-export const parquetLibrary = () => loadPeerDependency('hyparquet-writer', () => import('hyparquet-writer'));
+export async function parquetLibrary() {
+  checkPeer('hyparquet-writer');
+  try {
+    return await import('hyparquet-writer');
+  } catch (cause) {
+    throw peerImportError('hyparquet-writer', cause);
+  }
+}
 
 export async function directoryOf(
   objectStore: WriteOnceStore,

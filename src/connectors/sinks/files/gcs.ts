@@ -1,5 +1,6 @@
 import * as z from 'zod';
-import { loadPeerDependency } from '../../runtime/errors.ts';
+import { checkPeer } from '../../../platform/process/peers.ts';
+import { peerImportError } from '../../runtime/errors.ts';
 import { kindOf } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';
 import { fileKeys, previewOf } from './settings.ts';
@@ -21,10 +22,7 @@ const keys = {
 export const gcs = kindOf({
   keys,
   async open(settings, logger) {
-    const { Storage } = await loadPeerDependency(
-      '@google-cloud/storage',
-      () => import('@google-cloud/storage'),
-    );
+    const { Storage } = await loadLibrary();
     const { GcsObjectStore } = await import('./gcs-object-store.ts');
     const { endpoint } = settings;
     const storage = new Storage({
@@ -40,3 +38,12 @@ export const gcs = kindOf({
   },
   preview: previewOf,
 });
+
+async function loadLibrary() {
+  checkPeer('@google-cloud/storage');
+  try {
+    return await import('@google-cloud/storage');
+  } catch (cause) {
+    throw peerImportError('@google-cloud/storage', cause);
+  }
+}

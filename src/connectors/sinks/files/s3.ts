@@ -1,6 +1,7 @@
 import * as z from 'zod';
+import { checkPeer } from '../../../platform/process/peers.ts';
 import { ENCRYPTIONS } from '../../../storage/object-store/location.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
+import { peerImportError } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';
@@ -42,10 +43,19 @@ export const s3 = kindOf({
   async open(settings, logger) {
     if (settings.sseKmsKeyId !== undefined && !settings.sse?.startsWith('aws:kms'))
       throw new SinkError('INVALID_CONFIG', 'sseKmsKeyId requires sse to be aws:kms or aws:kms:dsse');
-    const sdk = await loadPeerDependency('@aws-sdk/client-s3', () => import('@aws-sdk/client-s3'));
+    const sdk = await loadLibrary();
     const { S3ObjectStore } = await import('./s3-object-store.ts');
     const objectStore = await S3ObjectStore.open(sdk, settings, contentTypeOf(settings));
     return FileStore.open(objectStore, settings, logger);
   },
   preview: previewOf,
 });
+
+async function loadLibrary() {
+  checkPeer('@aws-sdk/client-s3');
+  try {
+    return await import('@aws-sdk/client-s3');
+  } catch (cause) {
+    throw peerImportError('@aws-sdk/client-s3', cause);
+  }
+}

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { asError } from '../../../platform/as-error.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
+import { checkPeer } from '../../../platform/process/peers.ts';
+import { peerImportError } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
 import { STORE_WAIT_MS } from '../pauses.ts';
@@ -72,17 +73,8 @@ export const openSearch = kindOf({
         { index },
         'With mode: upsert and a time in the name of the index, an update or a tombstone cannot replace or delete a document in the index of another period. Remove {date}, {month} and {year} from index to keep one document per key',
       );
-    const { Client } = await loadPeerDependency(
-      '@opensearch-project/opensearch',
-      () => import('@opensearch-project/opensearch'),
-    );
-    const signer =
-      awsRegion === undefined
-        ? {}
-        : (await import('@opensearch-project/opensearch/aws-v3')).AwsSigv4Signer({
-            region: awsRegion,
-            service,
-          });
+    const { Client } = await loadLibrary();
+    const signer = awsRegion === undefined ? {} : (await loadSigner())({ region: awsRegion, service });
     const client = new Client({
       nodes: url,
       ...signer,
@@ -132,5 +124,22 @@ function fileOf(path: string): string {
     return readFileSync(path, 'utf8');
   } catch (error) {
     throw new SinkError('INVALID_CONFIG', `caFile: ${asError(error).message}`, { cause: error });
+  }
+}
+
+async function loadLibrary() {
+  checkPeer('@opensearch-project/opensearch');
+  try {
+    return await import('@opensearch-project/opensearch');
+  } catch (cause) {
+    throw peerImportError('@opensearch-project/opensearch', cause);
+  }
+}
+
+async function loadSigner() {
+  try {
+    return (await import('@opensearch-project/opensearch/aws-v3')).AwsSigv4Signer;
+  } catch (cause) {
+    throw peerImportError('@opensearch-project/opensearch', cause);
   }
 }

@@ -3,10 +3,9 @@
 import { silentLogger } from '../../../client/cluster/rpc.ts';
 import { atMost } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
-import { ClientFactory } from '../../postgres/client-factory.ts';
+import { ClientFactory, loadPg } from '../../postgres/client-factory.ts';
 import { Database } from '../../postgres/database.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
 import type { SinkConfig } from '../config.ts';
 import { checkedSettings } from '../settings.ts';
 import { postgres } from './index.ts';
@@ -36,7 +35,7 @@ export function tableFinding(config: SinkConfig, topic: string): Promise<TableFi
 
 async function checkTable({ kind: _, ...config }: SinkConfig, topic: string): Promise<void> {
   const settings = checkedSettings(postgres.keys, config);
-  const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
+  const { default: pg } = await loadPg();
   const database = new Database(new ClientFactory(pg.Client, settings), silentLogger);
   const tables = new Tables(database, settings, new LongNames(database, settings.group, silentLogger));
   let isChecked = false;

@@ -3,10 +3,9 @@ import { text } from '../../../client/node.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { printJson } from '../../../values/json.ts';
 import type { Value } from '../../../values/value.ts';
-import { ClientFactory } from '../../postgres/client-factory.ts';
+import { ClientFactory, loadPg } from '../../postgres/client-factory.ts';
 import { Database } from '../../postgres/database.ts';
 import { passwordKeys } from '../../postgres/password.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
 import { STORE_WAIT_MS } from '../pauses.ts';
@@ -77,7 +76,7 @@ export const postgres = kindOf({
       throw new SinkError('INVALID_CONFIG', 'keyColumn requires mode: upsert');
     if (settings.onLostRecords === 'rebuild' && mode === 'insert')
       throw new SinkError('INVALID_CONFIG', 'onLostRecords: rebuild requires mode: upsert or mode: copy');
-    const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
+    const { default: pg } = await loadPg();
     const lockTimeoutMs = settings.onFailure === 'pause' ? STORE_WAIT_MS : undefined;
     const database = new Database(new ClientFactory(pg.Client, settings), logger, lockTimeoutMs);
     const store = new PostgresStore(database, settings, logger, meter);

@@ -5,9 +5,8 @@
 
 import type { Client, ClientConfig, Query, QueryArrayConfig } from 'pg';
 import { nodeTimers } from '../../../platform/time/timers.ts';
-import { announcedPidOf, ClientFactory, disconnect } from '../../postgres/client-factory.ts';
+import { announcedPidOf, ClientFactory, disconnect, loadPg } from '../../postgres/client-factory.ts';
 import { CATALOG_PATH, stringOf, WITH_CATALOG_PATH } from '../../postgres/names.ts';
-import { loadPeerDependency } from '../../runtime/errors.ts';
 import type { Settings } from '../settings.ts';
 import type { Tuple } from './pgoutput.ts';
 import { isOfPgBouncer, poolerError, sessionsBehind } from './pooler.ts';
@@ -72,7 +71,7 @@ export class Connection {
    * @throws SourceError `DATABASE_NOT_READY` for a connection pooler, before any setting is changed
    */
   static async open(settings: Settings, use: Use, signal: AbortSignal): Promise<Connection> {
-    const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
+    const { default: pg } = await loadPg();
     const session = sessions.get(signal) ?? {
       settings,
       signal,
