@@ -33,6 +33,8 @@ export class AppProcess {
         clock,
         timers,
         random,
+        // Virtual time does not wait for real files.
+        stateDirectory: () => undefined,
         logger: { ...silentLogger, warn },
         runningTime: new RunningTime(new LoopClock({ clock, timers })),
       },

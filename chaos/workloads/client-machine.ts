@@ -57,7 +57,8 @@ export class ClientMachine {
     const { network, clock, timers, random, logger } = this.machine.platform;
     const options = { bootstrap: this.#bootstrap, clientId, edition, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
-    const client = new OdradekClient(options, { ...ports, ...morePorts });
+    // Virtual time does not wait for real files.
+    const client = new OdradekClient(options, { ...ports, stateDirectory: () => undefined, ...morePorts });
     const { onTruncated, recoveries, mayMove } = this.#losses;
     let resets = 0;
     client.on('truncated', (lost) => {

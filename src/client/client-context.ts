@@ -49,6 +49,8 @@ export interface ClientPorts {
   readonly loginFor?: ((url: string) => ClientAuthenticator) | undefined;
   /** @internal Set by a test cluster. */
   readonly onClusterDeleted?: ClientRuntime['onClusterDeleted'];
+  /** @internal Set by a test cluster and by the simulator. */
+  readonly stateDirectory?: ClientRuntime['stateDirectory'];
   /** The source of random numbers and bytes. */
   readonly random: Random;
   /** Receives log messages. Without it, only warnings are printed, to the console. */
@@ -160,6 +162,7 @@ export class ClientContext {
       allJobs: withEdition(edition, 'queues', options).allJobs,
       captureContext: ports.captureContext,
       onClusterDeleted: ports.onClusterDeleted,
+      stateDirectory: ports.stateDirectory,
       onPageState: ports.onPageState,
       tracer: tracing?.forClient(clientId),
     });

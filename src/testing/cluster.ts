@@ -1,3 +1,7 @@
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Odradek, type OdradekOptions } from '../client/node.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../cluster/metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
@@ -37,6 +41,8 @@ export class TestCluster<E extends number = number> {
   readonly #options: ClusterOptions;
   readonly #cleanUps: (() => Promise<void>)[] = [];
   readonly #timers = new TrackedTimers();
+  /** Where the streams of this cluster's clients keep their state. It is created on first use. */
+  #stateDirectory: string | undefined;
   #stopping: Promise<void> | undefined;
 
   /** @internal Use `startCluster`. */
@@ -81,6 +87,9 @@ export class TestCluster<E extends number = number> {
       {
         timers: this.#timers,
         onClusterDeleted: cleansUp ? (cleanUp) => this.#cleanUps.push(cleanUp) : undefined,
+        stateDirectory: cleansUp
+          ? () => (this.#stateDirectory ??= mkdtempSync(join(tmpdir(), 'odradek-state-')))
+          : undefined,
       },
     );
     this.#clients.add(client);
@@ -190,6 +199,7 @@ export class TestCluster<E extends number = number> {
         ),
       );
     this.#timers.end();
+    if (this.#stateDirectory) await rm(this.#stateDirectory, { recursive: true, force: true, maxRetries: 3 });
     await this.#storage.close();
     if (failures.length > 0) throw new AggregateError(failures, `a node failed: ${failures[0]?.message}`);
   }

@@ -100,6 +100,8 @@ export interface ClientRuntime extends Time {
   readonly allJobs?: boolean | undefined;
   /** Registers a clean-up for the moment when a test cluster deletes its data. */
   readonly onClusterDeleted?: ((cleanUp: () => Promise<void>) => void) | undefined;
+  /** Replaces the default directory for the state of streams. It returns undefined on a machine without a disk. */
+  readonly stateDirectory?: (() => string | undefined) | undefined;
   /** Reports the life cycle of a browser page, until the returned function is called. Use `Cluster.page`. */
   readonly onPageState?: ((listener: (state: PageState) => void) => () => void) | undefined;
 }

@@ -1,10 +1,8 @@
 /** The values of the option `storage`, and its default. */
 
-import type { ClientRuntime } from '../../client/cluster/rpc.ts';
 import { defaultStateDirectory, openCacheFiles, removeAbandoned } from '../../platform/disk/cache-files.ts';
 import { LmdbTables } from '../../platform/disk/lmdb-tables.ts';
 import { nodeMemory } from '../../platform/process/memory.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
 import { DiskTables } from '../state/disk/tables.ts';
 import { ABANDONED_MS, bufferedStorage, type Tables } from './buffered-store.ts';
 import type { Context } from './context.ts';
@@ -88,10 +86,6 @@ export function lmdb(options: LmdbOptions): StateStorage {
   return storageOf(directory, (applicationId) => LmdbTables.open(directory, applicationId));
 }
 
-/** Files must not outlive a test cluster, and virtual time does not wait for them. */
-const isTest = ({ onClusterDeleted, realTime }: ClientRuntime): boolean =>
-  onClusterDeleted !== undefined || realTime.clock !== nodeClock;
-
 /** Returns undefined if the state stays in memory. */
 export async function openStorage({
   cluster: { runtime },
@@ -112,9 +106,10 @@ export async function openStorage({
   };
   if (settings.storage) return open(settings.storage);
   const hasState = topology.subtopologies.some(({ stores }) => stores.length > 0);
-  if (!settings.prefersDisk || !hasState || isTest(runtime)) return undefined;
+  if (!settings.prefersDisk || !hasState) return undefined;
   try {
-    return await open(onDisk());
+    const directory = (runtime.stateDirectory ?? defaultStateDirectory)();
+    return directory === undefined ? undefined : await open(onDisk({ directory }));
   } catch (error) {
     telemetry.warn(
       { reason: reasonOf(error) },
