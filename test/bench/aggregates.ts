@@ -10,10 +10,11 @@ import {
   TestDriver,
   top,
 } from '../../src/streams/index.ts';
+import { numberSetting } from './settings.ts';
 
 type Row = { n: number; price: string };
 
-const rows = Number(process.argv[2]);
+const rows = numberSetting('RECORDS', 1_000);
 const rowsPerCommit = rows > 1_000 ? 1_000 : 1;
 const n = (row: Row) => row.n;
 

@@ -11,13 +11,14 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { LOG_METRICS } from '../../src/storage/log/metrics.ts';
+import { numberSetting } from './settings.ts';
 
 const NODES = 4;
 const MEBIBYTE = 2 ** 20;
 const SLOWER_MAX = 1.3;
 const TABLE_BYTES = 384 * MEBIBYTE;
-const MOVED_BYTES = Number(process.argv[2] ?? 1024) * MEBIBYTE;
-const COPY_RATE = Number(process.argv[3] ?? 16) * MEBIBYTE;
+const MOVED_BYTES = numberSetting('MEBIBYTES', 1024) * MEBIBYTE;
+const COPY_RATE = numberSetting('RATE', 16) * MEBIBYTE;
 const PARTITIONS = 8;
 const VALUE = new Uint8Array(1000).fill(1);
 const KEYS = 50_000;

@@ -4,20 +4,18 @@
  * micromamba. The parts `small` and `large` give the node the heap of a 1 GiB container, and need 25 GB of disk.
  */
 import { readFileSync, rmSync } from 'node:fs';
-import { parseArgs } from 'node:util';
 import type { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import type { NodeProcess } from '../../src/cli/cluster/node-process.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { cpuSeconds } from './compare/contender.ts';
 import { figureText } from './compare/table.ts';
 import { type QueueSystem, startBullMq, startBullMqOnOdradek, startOdradek } from './queues/systems.ts';
+import { settings } from './settings.ts';
 
 const APIS = { jobId: startOdradek, BullMQ: startBullMqOnOdradek };
 type Api = keyof typeof APIS;
 const SMALL_BYTES = 60;
-const { values } = parseArgs({
-  options: { parts: { type: 'string' }, apis: { type: 'string' }, scale: { type: 'string' } },
-});
+const values = settings(['parts', 'apis', 'scale']);
 const apis = (values.apis ? values.apis.split(',') : Object.keys(APIS)) as Api[];
 const sized = (jobs: number) => Math.ceil(jobs * Number(values.scale || 1));
 

@@ -7,7 +7,6 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { makeCertificate } from '../../src/cli/cluster/certificates.ts';
@@ -25,11 +24,9 @@ import { KafkaClient } from '../../src/transport/kafka/kafka-client.ts';
 import { figureText } from './compare/table.ts';
 import { jsonValue } from './json-value.ts';
 import { clusterOf, costsOf } from './node-costs.ts';
+import { settings } from './settings.ts';
 
-const text = { type: 'string' } as const;
-const { values: options } = parseArgs({
-  options: { parts: text, nodes: text, partitions: text, before: text },
-});
+const options = settings(['parts', 'nodes', 'partitions', 'before']);
 
 const PARTS = { plain: 'none', tls: 'none', lz4: 'lz4', zstd: 'zstd', gzip: 'gzip' } as const;
 type Part = keyof typeof PARTS;

@@ -4,13 +4,13 @@
  * `MINUTES`. The exit status is 1 if a criterion other than the ratio of the delays fails, because that ratio depends on
  * the machine: all users share its cores with the nodes.
  */
-import { parseArgs } from 'node:util';
 import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { figureText } from './compare/table.ts';
 import { MISBEHAVING, misbehave } from './end-users/misbehaving-process.ts';
 import { type Delays, WRITERS } from './end-users/ordinary-users.ts';
 import { type Phase, type SoakResult, soak } from './end-users/soak.ts';
+import { settings } from './settings.ts';
 
 const DELAY_RATIO_MAX = 3;
 /** A slower baseline would make any ratio look good. */
@@ -156,10 +156,7 @@ function printVerdicts(result: SoakResult): boolean {
 
 if (process.argv.includes(MISBEHAVING)) await misbehave();
 else {
-  const option = { type: 'string' } as const;
-  const { values } = parseArgs({
-    options: { minutes: option, baseline: option, users: option, overtime: option },
-  });
+  const values = settings(['minutes', 'baseline', 'users'], ['overtime']);
   // The nodes are stopped by an exit handler, which a signal would skip.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
   const result = await soak({

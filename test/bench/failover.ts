@@ -5,6 +5,7 @@
 import { type Round, runFailover, type Victim } from '../../chaos/real/failover.ts';
 import type { Strike } from '../../chaos/real/failover-scene.ts';
 import { percentile } from '../../chaos/real/pauses.ts';
+import { numberSetting, setting } from './settings.ts';
 
 interface Goals {
   readonly ledMs: number;
@@ -22,8 +23,8 @@ const FAULTS: readonly { readonly strike: Strike; readonly victim: Victim; reado
 /** The extra pause allowed for partitions with no replica on the failed node: about one garbage collection. */
 const SPARED_MS = 100;
 
-const rounds = Number(process.argv[2] ?? 20);
-const only = process.argv[3] ?? '';
+const rounds = numberSetting('ROUNDS', 20);
+const only = setting('STRIKE');
 
 for (const { strike, victim, goals } of FAULTS) {
   if (!`${strike} ${victim}`.includes(only)) continue;

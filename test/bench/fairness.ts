@@ -3,13 +3,13 @@
  * fairness, and measures how long a new tenant waits behind them. `SCALE` multiplies the number of jobs.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { json, Odradek, type Queue } from '../../src/client/node.ts';
 import { cpuSeconds } from './compare/contender.ts';
 import { figureText } from './compare/table.ts';
 import { startOdradek } from './queues/systems.ts';
+import { settings } from './settings.ts';
 
-const { values } = parseArgs({ options: { scale: { type: 'string' }, parts: { type: 'string' } } });
+const values = settings(['parts', 'scale']);
 const JOBS = 1_000_000 * Number(values.scale || 1);
 const KEYS = 10_000;
 const VALUE = 'x'.repeat(60);

@@ -13,14 +13,11 @@
  * replaces the numbers of readers. `BEFORE` is another built checkout of Odradek to compare with.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { EVERYBODY, type Reader, SYSTEMS, type System } from './fanout/systems.ts';
 import { costsOf, memoryBytes } from './node-costs.ts';
+import { settings } from './settings.ts';
 
-const text = { type: 'string' } as const;
-const { values: options } = parseArgs({
-  options: { parts: text, systems: text, nodes: text, readers: text, before: text },
-});
+const options = settings(['parts', 'systems', 'nodes', 'readers', 'before']);
 const NODES = Number(options.nodes || 1);
 const BEFORE = ' (before)';
 

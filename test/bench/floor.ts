@@ -8,7 +8,6 @@
  */
 import { once } from 'node:events';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { WebSocket } from 'ws';
 import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
@@ -23,15 +22,9 @@ import { Servers } from '../counterparts/servers.ts';
 import { figureText } from './compare/table.ts';
 import { countInside, countSystemCalls, preloadCounters } from './floor/counters.ts';
 import { clusterOf, costsOf } from './node-costs.ts';
+import { settings } from './settings.ts';
 
-const { values: options } = parseArgs({
-  options: {
-    parts: { type: 'string' },
-    before: { type: 'string' },
-    scale: { type: 'string' },
-    quota: { type: 'string' },
-  },
-});
+const options = settings(['parts', 'before', 'scale', 'quota']);
 
 const PARTS = {
   cheapest: 'ApiVersions',

@@ -19,12 +19,13 @@ import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
 import { writeSubscription } from '../../src/protocol/reading/consumer-protocol.ts';
 import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const CONSUMERS = 100;
 const PARTITIONS = 50;
 const SATURATED_MS = 5000;
-const GROUPS = Number(process.argv[2] ?? 1000);
+const GROUPS = numberSetting('GROUPS', 1000);
 const MEMBERS = 10;
 const HEARTBEAT_MS = 3000;
 const BEAT_MS = 12_000;

@@ -17,11 +17,11 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
-import { parseArgs } from 'node:util';
 import { CONNECTOR_CASES } from './growth/connector-cases.ts';
 import { LOG_CASES } from './growth/log-cases.ts';
 import { QUEUE_CASES } from './growth/queue-cases.ts';
 import { type Step, Trial } from './growth/trial.ts';
+import { settings } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const CASES = { ...LOG_CASES, ...QUEUE_CASES, ...CONNECTOR_CASES };
@@ -41,9 +41,7 @@ const SMALL_BUFFERS = {
 };
 const TRIAL_TIMEOUT_MS = 180_000;
 
-const { values } = parseArgs({
-  options: { parts: { type: 'string' }, scale: { type: 'string' }, size: { type: 'string' } },
-});
+const values = settings(['parts', 'scale'], ['size']);
 const names = values.parts ? values.parts.split(',') : Object.keys(CASES);
 const scale = Number(values.scale || 1);
 if (!names.every((name) => Object.hasOwn(CASES, name)))

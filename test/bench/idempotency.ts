@@ -9,9 +9,10 @@ import { Odradek } from '../../src/client/node.ts';
 import { figureText } from './compare/table.ts';
 import { cpuSeconds } from './node-costs.ts';
 import { Caller } from './paced-requests.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
-const [NODES, SECONDS] = [Number(process.argv[2] ?? 3), Number(process.argv[3] ?? 30)];
+const [NODES, SECONDS] = [numberSetting('NODES', 3), numberSetting('SECONDS', 30)];
 /** By default, a principal may have 512 requests in progress on a node. */
 const CONNECTIONS = 200 * NODES;
 const TOPIC = 'orders';

@@ -7,14 +7,16 @@ import { markdownTable } from '../../docs/generate/markdown.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { figureText } from './compare/table.ts';
 import { COST_TITLES, clusterOf, costsOf, countRequests } from './node-costs.ts';
+import { buildsBefore, numberSetting } from './settings.ts';
 
 /** Lets the nodes finish compiling and write their checkpoints. */
 const SETTLE_SECONDS = 15;
 const SECONDS = 30;
 
-const [nodes = 30, partitions = 600] = process.argv.slice(2, 4).map(Number);
+const nodes = numberSetting('NODES', 30);
+const partitions = numberSetting('PARTITIONS', 600);
 const rows: string[][] = [];
-for (const checkout of ['.', ...process.argv.slice(4)]) {
+for (const checkout of ['.', ...buildsBefore()]) {
   const { cluster, pids } = await clusterOf(checkout, nodes);
   const client = new Odradek({ bootstrap: cluster.bootstrap });
   await client.admin().createTopic({ name: 'idle', partitions });

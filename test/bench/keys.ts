@@ -5,7 +5,6 @@
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { Odradek } from '../../src/client/node.ts';
@@ -13,9 +12,10 @@ import { NATS_VERSION } from '../counterparts/nats.ts';
 import { figureText } from './compare/table.ts';
 import { startJetStreamStore } from './keys/jetstream.ts';
 import { cpuSeconds, memoryBytes } from './node-costs.ts';
+import { settings } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
-const { values: options } = parseArgs({ options: { parts: { type: 'string' }, scale: { type: 'string' } } });
+const options = settings(['parts', 'scale']);
 const scaled = (amount: number) => Math.ceil(amount * Number(options.scale || 1));
 
 const INDEXED = { 'key.index.enable': true };

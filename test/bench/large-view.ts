@@ -15,9 +15,10 @@ import { json, Odradek } from '../../src/client/node.ts';
 import type { StreamsMetrics } from '../../src/streams/index.ts';
 import { SinkProcess } from '../connectors/sinks/sink-process.ts';
 import { Postgres } from '../counterparts/postgres.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
-const ROWS = Math.ceil((Number(process.argv[2]) || 1_000_000) / 100) * 100;
+const ROWS = Math.ceil(numberSetting('RECORDS', 1_000_000) / 100) * 100;
 const STEP_ROWS = 10_000;
 const SALES = 'orders o JOIN customers c ON c.id = customer';
 

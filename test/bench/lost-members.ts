@@ -13,13 +13,14 @@ import { ToolsJvm } from '../compat/kafka-tools.ts';
 import { comparedKafka } from './compare/compared-kafka.ts';
 import type { Contender } from './compare/contender.ts';
 import { OdradekCluster } from './compare/odradek-cluster.ts';
+import { numberSetting } from './settings.ts';
 
 const PARTITIONS = 4;
 const RECORD_INTERVAL_MS = 10;
 /** A member that has not read a partition for this long is assumed to have lost it. */
 const RECENT_MS = 1000;
 const POLL_MS = 5;
-const ROUNDS = Number(process.argv[2] ?? 3);
+const ROUNDS = numberSetting('ROUNDS', 3);
 const STRIKES = ['kill', 'stop'] as const;
 /** With the consumer protocol the broker sets the session timeout, which is 45 s in both clusters. */
 const PROTOCOLS = {

@@ -8,8 +8,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Odradek } from '../../src/client/node.ts';
 import { clusterOf, countRequests, cpuSeconds, memoryBytes } from './node-costs.ts';
+import { numberSetting } from './settings.ts';
 
-const [queueCount = 1_000, instanceCount = 20] = process.argv.slice(2).map(Number);
+const queueCount = numberSetting('QUEUES', 1_000);
+const instanceCount = numberSetting('INSTANCES', 20);
 const STEPS = 5;
 const QUEUES_AT_ONCE = 10;
 const RESTART_MS_MAX = 300_000;

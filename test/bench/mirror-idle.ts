@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { table } from '../../src/cli/output.ts';
 import { bytes, Odradek } from '../../src/client/node.ts';
+import { buildsBefore } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const [TOPICS, PARTITIONS] = [500, 3];
@@ -76,7 +77,7 @@ for (let sent = 0; sent < RECORDS; sent += 300)
     Array.from({ length: 300 }, (_, n) => ({ ...backlog[n % PARTITIONS], topic: 'backlog', value })),
   );
 
-const programs = [...process.argv.slice(2), 'bin/odradek'];
+const programs = [...buildsBefore(), 'bin/odradek'];
 const copies = programs.map((): { cpu: number; wall: number }[] => []);
 for (let round = 0; round < COPY_ROUNDS; round++)
   for (const [index, program] of programs.entries()) {

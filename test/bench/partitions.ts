@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { numberSetting, setting } from './settings.ts';
 
 const NODES = 3;
 const PARTITIONS_PER_TOPIC = 1000;
@@ -28,8 +29,8 @@ interface PartitionState {
   readonly isr: readonly number[];
 }
 
-const count = Number(process.argv[2] ?? 10_000);
-const profiles = process.argv[3];
+const count = numberSetting('PARTITIONS', 10_000);
+const profiles = setting('PROFILES') || undefined;
 if (profiles) process.execArgv.push('--cpu-prof', `--cpu-prof-dir=${profiles}`);
 
 const dir = mkdtempSync(join(ROOT, 'odradek-partitions-'));

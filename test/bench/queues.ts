@@ -6,11 +6,11 @@
  * Odradek and Valkey sync every write to disk. JetStream and Kafka use their defaults, which do not. With
  * three nodes, Valkey replicates asynchronously, and the other systems wait for their replicas.
  */
-import { parseArgs } from 'node:util';
 import { application, idle } from './queues/application-trials.ts';
 import { delayed, latency, type Trial, throughput } from './queues/job-trials.ts';
 import { Results } from './queues/results.ts';
 import { share } from './queues/share-trial.ts';
+import { settings } from './settings.ts';
 
 const PARTS: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
   application,
@@ -21,9 +21,7 @@ const PARTS: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
   delayed,
 };
 
-const { values } = parseArgs({
-  options: { parts: { type: 'string' }, nodes: { type: 'string' }, scale: { type: 'string' } },
-});
+const values = settings(['parts', 'nodes', 'scale']);
 const parts = values.parts ? values.parts.split(',') : Object.keys(PARTS);
 const sizes = (values.nodes || '1,3').split(',').map(Number);
 const scale = Number(values.scale || 1);

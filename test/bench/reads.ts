@@ -5,14 +5,14 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { parseArgs } from 'node:util';
 import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { figureText } from './compare/table.ts';
 import { clusterOf, costsOf } from './node-costs.ts';
+import { settings } from './settings.ts';
 
-const { values: options } = parseArgs({ options: { before: { type: 'string' }, scale: { type: 'string' } } });
+const options = settings(['before', 'scale']);
 
 const VALUE = Buffer.alloc(1024, 'x');
 /** The batches and the partitions per node are those of `make compare`. */

@@ -6,13 +6,14 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OdradekLive } from '../../src/client/live/node.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const TOPIC = 'news';
 const CONNECTS_AT_ONCE = 100;
 const CATCH_UP_MS_MAX = 60_000;
 
-const readers = Number(process.argv[2] ?? 5000);
+const readers = numberSetting('READERS', 5000);
 const { cluster } = await temporaryCluster();
 await cluster.up();
 const client = new Odradek({ bootstrap: cluster.bootstrap });

@@ -10,6 +10,7 @@ import { markdownTable } from '../../docs/generate/markdown.ts';
 import { NATS_VERSION, Nats, natsClientProject } from '../counterparts/nats.ts';
 import { figureText } from './compare/table.ts';
 import { COST_TITLES, clusterOf, costsOf, countRequests } from './node-costs.ts';
+import { buildsBefore, numberSetting } from './settings.ts';
 
 const NODES = 3;
 const VALUE = 'x'.repeat(100);
@@ -25,9 +26,9 @@ interface Sender {
   requests?(per: number): Promise<string>;
 }
 
-const records = Number(process.argv[2] ?? 1_000);
+const records = numberSetting('RECORDS', 1_000);
 const senders: Sender[] = [];
-for (const checkout of ['.', ...process.argv.slice(3)]) senders.push(await odradek(checkout));
+for (const checkout of ['.', ...buildsBefore()]) senders.push(await odradek(checkout));
 const peer = await jetStream();
 senders.push(peer);
 

@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Odradek } from '../../src/client/node.ts';
+import { setting } from './settings.ts';
 import { benchOpenSearch } from './sinks/opensearch.ts';
 import { benchPostgres } from './sinks/postgres.ts';
 import { benchS3 } from './sinks/s3.ts';
@@ -22,7 +23,8 @@ const BENCHES: Readonly<Record<string, (client: Odradek) => Promise<SinkBench>>>
   s3: benchS3,
 };
 
-const [only = ''] = process.argv.slice(2);
+// `make bench-sinks ONLY=postgres` names the store in ONLY.
+const only = setting('STORE') || setting('ONLY').replace(/^sinks$/, '');
 const { cluster, dir } = await temporaryCluster();
 await cluster.up();
 await using client = new Odradek({ bootstrap: cluster.bootstrap });

@@ -8,6 +8,7 @@ import { percentile } from '../../chaos/real/pauses.ts';
 import { markdownTable } from '../../docs/generate/markdown.ts';
 import { figureText } from './compare/table.ts';
 import { clusterOf, costsOf } from './node-costs.ts';
+import { buildsBefore } from './settings.ts';
 
 const NODES = 3;
 const CALLERS = 100;
@@ -31,7 +32,7 @@ interface Load {
 }
 
 const loads: Load[] = [];
-for (const checkout of ['.', ...process.argv.slice(2)]) loads.push(...(await loadsOf(checkout)));
+for (const checkout of ['.', ...buildsBefore()]) loads.push(...(await loadsOf(checkout)));
 for (let round = -WARM_UPS; round < ROUNDS; round++) {
   for (const load of loads) {
     const figures = await measure(load);

@@ -15,10 +15,11 @@ import { markdownTable } from '../../docs/generate/markdown.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { figureText } from './compare/table.ts';
 import { countRequests, cpuSeconds, memoryBytes } from './node-costs.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const WINDOWS = 12;
-const WINDOW_MS = (Number(process.argv[2] || 60) * 60_000) / WINDOWS;
+const WINDOW_MS = (numberSetting('MINUTES', 60) * 60_000) / WINDOWS;
 const TICK_MS = 50;
 const KEYS = 10_000;
 const VALUE = 'x'.repeat(200);

@@ -8,6 +8,7 @@ import { verifyBatch } from '../../src/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
 import { compareClients } from './clients/compare-clients.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const NODES = 3;
@@ -18,7 +19,7 @@ const CHUNK = 500;
 const LIMIT_ROUNDS = 400;
 const COMPRESSIONS = ['none', 'lz4', 'zstd'] as const;
 const GOALS = { produce: 150_000, consume: 300_000 };
-const records = Number(process.argv[2] ?? 1_000_000);
+const records = numberSetting('RECORDS', 1_000_000);
 const value = new TextEncoder().encode(
   'a spool of thread rolls down the stairs '.repeat(3).slice(0, VALUE_BYTES),
 );

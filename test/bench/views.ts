@@ -8,12 +8,13 @@ import { json, Odradek } from '../../src/client/node.ts';
 import { streams, sum } from '../../src/streams/index.ts';
 import { SinkProcess } from '../connectors/sinks/sink-process.ts';
 import { Postgres } from '../counterparts/postgres.ts';
+import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const PARTITIONS = 3;
 const ORDERS = 1_000;
 const WARM_UPS = 5;
-const SAMPLES = Number(process.argv[2]) || 50;
+const SAMPLES = numberSetting('ROUNDS', 50);
 /** The pause before a sample varies, so that the commits do not fall into step with a timer. */
 const PAUSE_MS = { min: 500, spread: 500 };
 const TIMEOUT_MS = 120_000;

@@ -11,6 +11,7 @@ import { parseArgs } from 'node:util';
 import { makeCertificate } from '../../../src/cli/cluster/certificates.ts';
 import { kafkaClassPath } from '../../compat/kafka-jars.ts';
 import { ToolsJvm } from '../../compat/kafka-tools.ts';
+import { setting } from '../settings.ts';
 import { comparedKafka } from './compared-kafka.ts';
 import type { Contender, Stoppable } from './contender.ts';
 import { pacing } from './latency.ts';
@@ -24,13 +25,13 @@ import { takeTurns } from './turns.ts';
 
 const { values } = parseArgs({
   options: {
-    quick: { type: 'boolean', default: false },
-    only: { type: 'string', default: '' },
-    before: { type: 'string', default: '' },
-    rounds: { type: 'string' },
-    minutes: { type: 'string' },
-    records: { type: 'string' },
-    docs: { type: 'string', default: '' },
+    quick: { type: 'boolean', default: setting('QUICK') !== '' },
+    only: { type: 'string', default: setting('ONLY') },
+    before: { type: 'string', default: setting('BEFORE') },
+    rounds: { type: 'string', default: setting('ROUNDS') },
+    minutes: { type: 'string', default: setting('MINUTES') },
+    records: { type: 'string', default: setting('RECORDS') },
+    docs: { type: 'string', default: setting('DOCS') },
   },
 });
 const QUICK_MINUTES = 5;
@@ -43,7 +44,7 @@ const TOOL_SECONDS_MAX = 150;
  * handle small requests several times more slowly when cold.
  */
 const PACED_WARM_UP = { short: { perSecond: 2_000, seconds: 2 }, long: { perSecond: 5_000, seconds: 80 } };
-const rounds = Number(values.rounds ?? (values.quick ? 3 : 5));
+const rounds = Number(values.rounds || (values.quick ? 3 : 5));
 const all = values.records ? [linesTrial(Number(values.records))] : TRIALS;
 const wanted = values.only.split('|');
 const trials = all.filter(
@@ -89,7 +90,7 @@ try {
     );
     say(`warm-up  ${contender.name.padEnd(20)} ${p50Ms.toFixed(1)} ms to an ack`);
   }
-  const minutes = Number(values.minutes ?? (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
+  const minutes = Number(values.minutes || (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
   const minutesMax = minutes - (performance.now() - startedMs) / 60_000;
   const results = await takeTurns(trials, contenders, { rounds, minutesMax, quietMsMax, say });
   const table = resultTable(results, contenders);
