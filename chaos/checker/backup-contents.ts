@@ -1,11 +1,11 @@
 /** Reads a backup as docs/internals/backup-format.md specifies, independently of the restore. */
 
-import type { PartitionBackup } from '../../src/connectors/backup/manifest.ts';
-import { readUtf8 } from '../../src/protocol/bytes/utf8.ts';
-import { ATTRIBUTE, splitBatches, verifyBatch } from '../../src/protocol/records/record-batch.ts';
-import { RecordCursor } from '../../src/protocol/records/record-cursor.ts';
-import { readFooter, readSegmentObject } from '../../src/storage/log/segment-object/reader.ts';
-import type { ReadableObjectStore } from '../../src/storage/object-store/object-store.ts';
+import type { PartitionBackup } from '../../src/backups/runner/manifest.ts';
+import { readUtf8 } from '../../src/core/protocol/bytes/utf8.ts';
+import { ATTRIBUTE, splitBatches, verifyBatch } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordCursor } from '../../src/core/protocol/records/record-cursor.ts';
+import { readFooter, readSegmentObject } from '../../src/core/storage/log/segment-object/reader.ts';
+import type { ReadableObjectStore } from '../../src/core/storage/object-store/object-store.ts';
 
 export interface TextRecord {
   readonly offset: number;

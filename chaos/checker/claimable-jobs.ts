@@ -1,6 +1,6 @@
 /** Compares what the clients of claimable jobs observed with the jobs and events that their queues have at the end. */
 
-import type { ClaimableJobView, QueueEvent } from '../../src/protocol/queues/job-calls.ts';
+import type { ClaimableJobView, QueueEvent } from '../../src/queues/protocol/job-calls.ts';
 
 export interface ClaimHistory {
   /** It is unique, and it is the job's name in its queue. */

@@ -1,8 +1,8 @@
 import { string, type TopicPartition } from '../../src/client/index.ts';
-import { splitBatches } from '../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
-import type { FetchedRecords } from '../../src/storage/log/log-state.ts';
-import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import { splitBatches } from '../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
+import type { FetchedRecords } from '../../src/core/storage/log/log-state.ts';
+import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { TextRecord } from '../workloads/recorder.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import { type HangingTransaction, markerName } from './marker-names.ts';

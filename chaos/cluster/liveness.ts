@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import type { SimCluster } from './sim-cluster.ts';
 

@@ -2,7 +2,7 @@
  * Setup for runs with authentication. All clients share one user, whose ACLs allow what the workloads need.
  * Nodes authenticate to each other with the cluster secret.
  */
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import type { ClientMachine } from '../workloads/client-machine.ts';
 
 export const CLIENT = { username: 'client', password: 'of every machine' };

@@ -1,7 +1,7 @@
 /** Names the transaction markers in the history, so that the checker detects a marker that was written twice. */
 
-import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
-import { readMarker } from '../../src/protocol/records/transaction-marker.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
+import { readMarker } from '../../src/core/protocol/records/transaction-marker.ts';
 
 /** A transaction that a partition's leader has aborted by itself, as the leader logs it. */
 export interface HangingTransaction {

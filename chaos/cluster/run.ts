@@ -1,6 +1,6 @@
 import { LogTruncationError } from '../../src/client/index.ts';
-import { lastFailedAssertion } from '../../src/platform/assert.ts';
-import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { lastFailedAssertion } from '../../src/core/platform/assert.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
@@ -115,10 +115,10 @@ export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<Run
   // Modules load in real time, which the simulation does not wait for.
   await Promise.all([
     loadCron(),
-    import('../../src/client/security.ts'),
+    import('../../src/core/client/security.ts'),
     import('../../src/client/admin/operations.ts'),
-    import('../../src/client/admin/queues/queues.ts'),
-    import('../../src/client/queue/engine.ts'),
+    import('../../src/queues/client/admin/queues.ts'),
+    import('../../src/queues/client/engine.ts'),
   ]);
   const { seed, diskSeed, networkSeed } = plan;
   const world = new SimWorld({ seed, diskSeed, networkSeed, isIsolated: true, ...options });

@@ -1,16 +1,16 @@
 /**
- * Runs a cluster of unmodified `src/server/` nodes in one process, in virtual time. This file starts, kills
+ * Runs a cluster of unmodified `src/core/server/` nodes in one process, in virtual time. This file starts, kills
  * and restarts the nodes, and `run.ts` drives a whole run.
  */
 
 // A module that loads on demand would race virtual time.
 import '../../src/client/admin/operations.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { RaftError } from '../../src/cluster/raft/errors.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import { RaftError } from '../../src/core/cluster/raft/errors.ts';
 import { OdradekNode } from '../../src/node/odradek-node.ts';
-import { DiskError } from '../../src/platform/ports.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
-import { nodeConfig } from '../../src/server/config/config-check.ts';
+import { DiskError } from '../../src/core/platform/ports.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
+import { nodeConfig } from '../../src/core/server/config/config-check.ts';
 import type { DiskSnapshot } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';
 import { SimObjectStore } from '../sim/object-store.ts';

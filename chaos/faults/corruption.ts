@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
-import { PADDING_MARK, SECTOR_BYTES } from '../../src/platform/disk/blocks.ts';
-import { scanBatches } from '../../src/storage/log/recovery/batch-scan.ts';
+import { PADDING_MARK, SECTOR_BYTES } from '../../src/core/platform/disk/blocks.ts';
+import { scanBatches } from '../../src/core/storage/log/recovery/batch-scan.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { trustsPageCache, zeroingsOf } from '../invariants/recovery-points.ts';
 import { type FaultContext, faultKind, SKIPPED, type Undo } from './fault.ts';

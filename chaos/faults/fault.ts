@@ -1,5 +1,5 @@
 import type * as fc from 'fast-check';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Coverage } from '../coverage.ts';
 import type { Prng } from '../sim/prng.ts';

@@ -1,4 +1,4 @@
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { FaultContext } from './fault.ts';
 

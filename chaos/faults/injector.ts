@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Coverage } from '../coverage.ts';
 import type { Plan } from '../plans/plan.ts';

@@ -7,11 +7,11 @@
  */
 
 import * as fc from 'fast-check';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { DiskError, type Platform } from '../../src/platform/ports.ts';
-import { planJoin, planRecovery, type RecoveryPreview } from '../../src/server/quorum-recovery/plans.ts';
-import { readStoppedNode, type StoppedNode } from '../../src/server/quorum-recovery/stopped-node.ts';
+import { DiskError, type Platform } from '../../src/core/platform/ports.ts';
+import { planJoin, planRecovery, type RecoveryPreview } from '../../src/core/server/quorum-recovery/plans.ts';
+import { readStoppedNode, type StoppedNode } from '../../src/core/server/quorum-recovery/stopped-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { type FaultContext, faultKind } from './fault.ts';
 import { hasIntactDisks } from './health.ts';

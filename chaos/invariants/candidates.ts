@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
 import type { SimLogLine } from '../sim/timeline.ts';

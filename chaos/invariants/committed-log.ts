@@ -4,7 +4,7 @@ import {
   RecordBatchError,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../src/protocol/records/record-batch.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
 import type { SimDisk } from '../sim/disk.ts';
 import type { DurableJournal } from './durable-journal.ts';
 import { InvariantViolation } from './violation.ts';

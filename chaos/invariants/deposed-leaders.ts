@@ -1,4 +1,4 @@
-import type { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';
+import type { PartitionLeader } from '../../src/core/storage/replication/partition-leader.ts';
 import { InvariantViolation } from './violation.ts';
 
 interface Log {

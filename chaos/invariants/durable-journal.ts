@@ -1,5 +1,5 @@
-import { decodeFile, type JournalEntry } from '../../src/storage/log/journal/frames.ts';
-import { journalName, journalsIn } from '../../src/storage/log/journal/replay.ts';
+import { decodeFile, type JournalEntry } from '../../src/core/storage/log/journal/frames.ts';
+import { journalName, journalsIn } from '../../src/core/storage/log/journal/replay.ts';
 import type { SimDisk } from '../sim/disk.ts';
 
 /** The journal entries of one process that would survive a power loss. Each frame is decoded only once. */

@@ -1,13 +1,13 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
-import type { Api } from '../../src/protocol/api.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import {
   AlterPartition,
   type AlterPartitionRequest,
   type AlterPartitionResponse,
-} from '../../src/protocol/messages/alter-partition.ts';
-import { BrokerHeartbeat } from '../../src/protocol/messages/broker-heartbeat.ts';
+} from '../../src/core/protocol/messages/alter-partition.ts';
+import { BrokerHeartbeat } from '../../src/core/protocol/messages/broker-heartbeat.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

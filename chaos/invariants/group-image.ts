@@ -1,4 +1,4 @@
-import type { GroupImage, MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { GroupImage, MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { awaitsCut } from './log-starts.ts';
 import { InvariantViolation } from './violation.ts';
 

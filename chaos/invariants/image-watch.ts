@@ -1,14 +1,14 @@
-import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import {
   type MetadataImage,
   minIsrOf,
   NO_LEADER,
   type PartitionImage,
   type TopicImage,
-} from '../../src/cluster/metadata/image.ts';
-import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+} from '../../src/core/cluster/metadata/image.ts';
+import { encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
 import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
 import { InvariantViolation } from './violation.ts';

@@ -1,10 +1,10 @@
-import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import {
   type MetadataImage,
   minIsrOf,
   type PartitionImage,
   type TopicImage,
-} from '../../src/cluster/metadata/image.ts';
+} from '../../src/core/cluster/metadata/image.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 

@@ -1,4 +1,4 @@
-import { decodeOffsets } from '../../src/storage/log/checkpoints/checkpoint-format.ts';
+import { decodeOffsets } from '../../src/core/storage/log/checkpoints/checkpoint-format.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { SimDisk } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';

@@ -1,5 +1,5 @@
-import { deltaOf } from '../../src/cluster/metadata/delta.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';

@@ -1,5 +1,5 @@
-import { isCordoned } from '../../src/cluster/metadata/broker-configs.ts';
-import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import { isCordoned } from '../../src/core/cluster/metadata/broker-configs.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import {
   type MetadataImage,
   minIsrOf,
@@ -8,7 +8,7 @@ import {
   replicationFactorOf,
   type TopicImage,
   targetReplicasOf,
-} from '../../src/cluster/metadata/image.ts';
+} from '../../src/core/cluster/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

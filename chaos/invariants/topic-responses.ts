@@ -1,13 +1,13 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
-import type { Api } from '../../src/protocol/api.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import {
   CreateTopics,
   type CreateTopicsRequest,
   type CreateTopicsResponse,
-} from '../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics, type DeleteTopicsResponse } from '../../src/protocol/messages/delete-topics.ts';
+} from '../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics, type DeleteTopicsResponse } from '../../src/core/protocol/messages/delete-topics.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { ImageWatch } from './image-watch.ts';
 import type { Invariant } from './invariant.ts';

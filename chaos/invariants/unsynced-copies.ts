@@ -1,5 +1,5 @@
-import { deltaOf } from '../../src/cluster/metadata/delta.ts';
-import type { MetadataImage, PartitionImage } from '../../src/cluster/metadata/image.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
+import type { MetadataImage, PartitionImage } from '../../src/core/cluster/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 

@@ -1,7 +1,7 @@
 /** The application of one process: a supervisor, and the loop of its style. */
 
 import type { RebalanceListener, RunOptions, TopicPartition } from '../../src/client/index.ts';
-import { string } from '../../src/client/serde.ts';
+import { string } from '../../src/core/client/serde.ts';
 import {
   type AppConsumer,
   type AppRecord,

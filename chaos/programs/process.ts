@@ -1,9 +1,9 @@
 /** One process of a member, with its client. A member that is killed or closed returns as a new process. */
 
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { OdradekClient } from '../../src/client/index.ts';
-import { LoopClock, RunningTime } from '../../src/client/running-time.ts';
-import { sleep } from '../../src/platform/time/retry.ts';
+import { LoopClock, RunningTime } from '../../src/core/client/running-time.ts';
+import { sleep } from '../../src/core/platform/time/retry.ts';
 import type { SimNode } from '../sim/node.ts';
 
 export const NEVER = new Promise<never>(() => {});

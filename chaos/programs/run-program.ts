@@ -7,7 +7,7 @@
  * 4. The oracle checks the output and the dead letters.
  */
 
-import { string } from '../../src/client/serde.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { SimCluster } from '../cluster/sim-cluster.ts';
 import { SimWorld } from '../sim/world.ts';
 import { type Stage, TOPICS } from './handler.ts';

@@ -1,4 +1,4 @@
-import { GrowableBytes } from '../../src/platform/disk/growable-bytes.ts';
+import { GrowableBytes } from '../../src/core/platform/disk/growable-bytes.ts';
 import type { Prng } from './prng.ts';
 
 /** The probabilities that a power loss keeps or tears an unsynced change. Otherwise the change is lost. */

@@ -1,6 +1,6 @@
-import { blockEnd, blockStart, pad } from '../../src/platform/disk/blocks.ts';
-import { FileTree } from '../../src/platform/disk/file-tree.ts';
-import { type Disk, DiskError, type DiskFile } from '../../src/platform/ports.ts';
+import { blockEnd, blockStart, pad } from '../../src/core/platform/disk/blocks.ts';
+import { FileTree } from '../../src/core/platform/disk/file-tree.ts';
+import { type Disk, DiskError, type DiskFile } from '../../src/core/platform/ports.ts';
 import { type DurableFile, SimFile, type Survival } from './disk-file.ts';
 import { Disturbances } from './disturbances.ts';
 import type { Incarnation } from './event.ts';
@@ -62,7 +62,7 @@ const READ_MS = 0.1;
 
 /**
  * The simulated disk of one node. Every file and directory entry has a durable and an unsynced image (see
- * `disk-file.ts` and `src/platform/disk/file-tree.ts`). Tests add faults with `inject`, `capacityBytes`,
+ * `disk-file.ts` and `src/core/platform/disk/file-tree.ts`). Tests add faults with `inject`, `capacityBytes`,
  * `lie`, `latency`, `rot` and `wipe`.
  */
 export class SimDisk {

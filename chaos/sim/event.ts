@@ -1,4 +1,4 @@
-import type { Slabs } from '../../src/platform/slabs.ts';
+import type { Slabs } from '../../src/core/platform/slabs.ts';
 
 /** A callback scheduled at a virtual time. */
 export interface SimEvent {

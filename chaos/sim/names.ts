@@ -1,8 +1,8 @@
 /** The simulated name server. An address is the name of the machine that had it first. */
 
-import type { Connection, ConnectionHandlers, Platform } from '../../src/platform/ports.ts';
-import { HostResolver } from '../../src/transport/tcp/host-resolver.ts';
-import { lookupReporter } from '../../src/transport/tcp/lookup-events.ts';
+import type { Connection, ConnectionHandlers, Platform } from '../../src/core/platform/ports.ts';
+import { HostResolver } from '../../src/core/transport/tcp/host-resolver.ts';
+import { lookupReporter } from '../../src/core/transport/tcp/lookup-events.ts';
 import { Disturbances } from './disturbances.ts';
 
 export type ResolverPorts = Pick<Platform, 'clock' | 'timers' | 'logger'>;

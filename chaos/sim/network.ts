@@ -7,8 +7,8 @@ import type {
   Listener,
   ListenOptions,
   Network,
-} from '../../src/platform/ports.ts';
-import { nodeIn } from '../../src/platform/text/address.ts';
+} from '../../src/core/platform/ports.ts';
+import { nodeIn } from '../../src/core/platform/text/address.ts';
 import { Disturbances } from './disturbances.ts';
 import type { Incarnation, Machine } from './event.ts';
 import { Firewall } from './firewall.ts';

@@ -1,5 +1,5 @@
-import type { Logger, Platform, Timer } from '../../src/platform/ports.ts';
-import { Slabs } from '../../src/platform/slabs.ts';
+import type { Logger, Platform, Timer } from '../../src/core/platform/ports.ts';
+import { Slabs } from '../../src/core/platform/slabs.ts';
 import { SimDisk } from './disk.ts';
 import { type Incarnation, type Machine, SimCrash, type SimEvent } from './event.ts';
 import type { SimNetwork } from './network.ts';

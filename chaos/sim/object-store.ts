@@ -10,7 +10,7 @@ import {
   ObjectStoreError,
   objectNotFound,
   type StoreRequestOptions,
-} from '../../src/storage/object-store/object-store.ts';
+} from '../../src/core/storage/object-store/object-store.ts';
 import type { Incarnation } from './event.ts';
 import type { Prng } from './prng.ts';
 import type { Timeline } from './timeline.ts';

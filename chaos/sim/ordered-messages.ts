@@ -4,11 +4,11 @@
  * So do the requests of an authentication, which a client pipelines.
  */
 
-import { decodeRequestHeader, decodeResponseHeader } from '../../src/protocol/encoding/codec.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
-import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
-import { GrantCredit, PUSH_CORRELATION_ID, Unsubscribe } from '../../src/protocol/messages/subscribe.ts';
+import { decodeRequestHeader, decodeResponseHeader } from '../../src/core/protocol/encoding/codec.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
+import { SaslAuthenticate } from '../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../src/core/protocol/messages/sasl-handshake.ts';
+import { GrantCredit, PUSH_CORRELATION_ID, Unsubscribe } from '../../src/core/protocol/messages/subscribe.ts';
 
 /** Returns true for a message that can be lost only together with its connection. */
 export function reliesOnOrder(parts: readonly Uint8Array[], isFromCaller: boolean): boolean {

@@ -1,4 +1,4 @@
-import type { ConnectionHandlers } from '../../src/platform/ports.ts';
+import type { ConnectionHandlers } from '../../src/core/platform/ports.ts';
 import type { Incarnation } from './event.ts';
 
 export type SideName = 'a' | 'b';

@@ -1,5 +1,5 @@
-import type { CloseReason, Connection } from '../../src/platform/ports.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
+import type { CloseReason, Connection } from '../../src/core/platform/ports.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/core/protocol/records/record-batch.ts';
 import type { Machine } from './event.ts';
 import type { Firewall } from './firewall.ts';
 import type { LinkConditions, Links } from './links.ts';

@@ -1,6 +1,6 @@
 /** The state directory of a streams instance, in memory. It outlives the processes of its machine. */
 
-import type { CacheFiles } from '../../src/platform/disk/cache-files.ts';
+import type { CacheFiles } from '../../src/core/platform/disk/cache-files.ts';
 import { bufferedStorage } from '../../src/streams/runtime/buffered-store.ts';
 import type { StateStorage } from '../../src/streams/runtime/storage.ts';
 import { DiskTables } from '../../src/streams/state/disk/tables.ts';

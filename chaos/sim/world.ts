@@ -1,6 +1,6 @@
 /**
  * The simulated platform runs a whole cluster with its disks, network and clients in one process, in virtual
- * time. It imports only `platform/` from `src/`, so every layer can run on it. The same seed always gives the
+ * time. It imports only `core/platform/` from `src/`, so every layer can run on it. The same seed always gives the
  * same `traceHash`.
  *
  * Start with `timeline.ts` (the event loop), then read `node.ts`, `disk.ts` and `network.ts`.

@@ -3,8 +3,8 @@
  * these changes. The counts must never show a part of a flow.
  */
 
-import { ClaimClient } from '../../src/client/queue/claims/claim-client.ts';
-import type { NewJob } from '../../src/protocol/queues/job-calls.ts';
+import { ClaimClient } from '../../src/queues/client/claims/claim-client.ts';
+import type { NewJob } from '../../src/queues/protocol/job-calls.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { persist, tolerate } from './queues/queue-run.ts';
 import type { Workload, WorkloadContext } from './workload.ts';

@@ -4,18 +4,18 @@
  */
 
 import { grantRole } from '../../src/client/admin/role-changes.ts';
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
-import type { TransactionalProducer } from '../../src/client/producer/transactional-producer.ts';
-import { JobConflictError } from '../../src/client/queue/claims/call-lane.ts';
-import { ClaimClient, type ClaimSession } from '../../src/client/queue/claims/claim-client.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
+import type { TransactionalProducer } from '../../src/core/client/producer/transactional-producer.ts';
+import { JobConflictError } from '../../src/queues/client/claims/call-lane.ts';
+import { ClaimClient, type ClaimSession } from '../../src/queues/client/claims/claim-client.ts';
 import {
   CLAIMABLE_STATES,
   type ClaimableJobView,
   type Claimed,
   type ClaimRequest,
   type NewJob,
-} from '../../src/protocol/queues/job-calls.ts';
+} from '../../src/queues/protocol/job-calls.ts';
 import {
   type ClaimHistory,
   checkClaimableJobs,

@@ -6,19 +6,19 @@ import {
   string,
   type TopicPartition,
 } from '../../src/client/index.ts';
-import type { Api } from '../../src/protocol/api.ts';
-import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
-import { JoinGroup, type JoinGroupResponse } from '../../src/protocol/messages/join-group.ts';
-import { LeaveGroup } from '../../src/protocol/messages/leave-group.ts';
-import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
-import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
-import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
+import { Heartbeat } from '../../src/core/protocol/messages/heartbeat.ts';
+import { JoinGroup, type JoinGroupResponse } from '../../src/core/protocol/messages/join-group.ts';
+import { LeaveGroup } from '../../src/core/protocol/messages/leave-group.ts';
+import { OffsetCommit } from '../../src/core/protocol/messages/offset-commit.ts';
+import { OffsetFetch } from '../../src/core/protocol/messages/offset-fetch.ts';
+import { SyncGroup } from '../../src/core/protocol/messages/sync-group.ts';
 import {
   readAssignment,
   readSubscription,
   writeAssignment,
   writeSubscription,
-} from '../../src/protocol/reading/consumer-protocol.ts';
+} from '../../src/core/protocol/reading/consumer-protocol.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { type CommitOutcome, clientErrorOf } from './member-history.ts';
 import { MemberProcess } from './member-process.ts';

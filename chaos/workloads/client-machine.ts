@@ -6,9 +6,9 @@ import {
   OdradekClient,
   type SaslOptions,
 } from '../../src/client/index.ts';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { ScramClient } from '../../src/security/scram-client.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { ScramClient } from '../../src/core/security/scram-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/core/transport/rpc/sasl-client.ts';
 import type { SimNode } from '../sim/node.ts';
 import type { SimWorld } from '../sim/world.ts';
 

@@ -1,8 +1,8 @@
 import { ClientError, DeliveryError, string } from '../../src/client/index.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
-import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
-import type { ProducerEntry } from '../../src/storage/log/producers/producer-states.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
+import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
+import type { ProducerEntry } from '../../src/core/storage/log/producers/producer-states.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';

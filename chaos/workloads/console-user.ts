@@ -1,15 +1,15 @@
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { scramCredential } from '../../src/protocol/access/scram.ts';
-import type { Api } from '../../src/protocol/api.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { scramCredential } from '../../src/core/protocol/access/scram.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
-} from '../../src/protocol/messages/console-sessions.ts';
-import { DescribeFreezes } from '../../src/protocol/messages/freeze.ts';
-import { type Login, ScramClient } from '../../src/security/scram-client.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
+} from '../../src/core/protocol/messages/console-sessions.ts';
+import { DescribeFreezes } from '../../src/core/protocol/messages/freeze.ts';
+import { type Login, ScramClient } from '../../src/core/security/scram-client.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { saslAuthenticator } from '../../src/core/transport/rpc/sasl-client.ts';
 import { CLIENT } from '../cluster/logins.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';

@@ -1,6 +1,6 @@
 /** Keeps a table open on a topic whose retention deletes keys. In the end, it must equal a new table. */
 
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import { persist, tolerate } from './queues/queue-run.ts';

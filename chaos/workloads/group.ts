@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { ClassicMember } from './classic-member.ts';
 import { GroupMember } from './group-member.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';

@@ -1,8 +1,8 @@
 /** Asks random nodes for what the cluster's settings forbid. One node with other settings must not make it possible. */
 
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../src/core/protocol/messages/delete-topics.ts';
 import { GUEST } from '../cluster/logins.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';

@@ -1,8 +1,8 @@
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
-import { ScramClient } from '../../src/security/scram-client.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { DescribeUserScramCredentials } from '../../src/core/protocol/messages/describe-user-scram-credentials.ts';
+import { ScramClient } from '../../src/core/security/scram-client.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/core/transport/rpc/sasl-client.ts';
 import { CLIENT } from '../cluster/logins.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';

@@ -4,11 +4,11 @@
  * rebuilt from the log.
  */
 
-import { sleep } from '../../src/platform/time/retry.ts';
-import { JOB_STATES } from '../../src/protocol/messages/list-jobs.ts';
-import { CLAIMABLE_STATES } from '../../src/protocol/queues/job-calls.ts';
+import { sleep } from '../../src/core/platform/time/retry.ts';
+import { JOB_STATES } from '../../src/queues/protocol/messages/list-jobs.ts';
+import { CLAIMABLE_STATES } from '../../src/queues/protocol/job-calls.ts';
 import type { StatusReplica } from '../../src/queues/jobs/store/status-replica.ts';
-import { StoreClosedError } from '../../src/storage/trees/page-file.ts';
+import { StoreClosedError } from '../../src/queues/trees/page-file.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { startCascades } from './cascades.ts';
 import type { WorkloadContext, WorkloadKind } from './workload.ts';

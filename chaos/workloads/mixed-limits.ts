@@ -3,9 +3,9 @@
  * either API sets. The limits must hold for the sum of the jobs, and every job must run.
  */
 
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
-import { ClaimClient } from '../../src/client/queue/claims/claim-client.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
+import { ClaimClient } from '../../src/queues/client/claims/claim-client.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import { persist, tolerate } from './queues/queue-run.ts';

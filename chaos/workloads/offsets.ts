@@ -1,6 +1,6 @@
 import type { KafkaError } from '../../src/client/index.ts';
-import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
-import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
+import { OffsetCommit } from '../../src/core/protocol/messages/offset-commit.ts';
+import { OffsetFetch } from '../../src/core/protocol/messages/offset-fetch.ts';
 import type { Outcome } from '../checker/history.ts';
 import type { Prng } from '../sim/prng.ts';
 import { ActionLoop } from './action-loop.ts';

@@ -1,7 +1,7 @@
 import type { Admin } from '../../src/client/admin/admin.ts';
 import type { ClusterOperation, ClusterOperationGoal } from '../../src/client/index.ts';
-import { CORDONED, isCordoned, REPLACEMENT_DELAY } from '../../src/cluster/metadata/broker-configs.ts';
-import { ifRunning, isFinal } from '../../src/protocol/scaling/operation.ts';
+import { CORDONED, isCordoned, REPLACEMENT_DELAY } from '../../src/core/cluster/metadata/broker-configs.ts';
+import { ifRunning, isFinal } from '../../src/core/protocol/scaling/operation.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { BALLAST, BALLAST_BYTES } from '../invariants/safe-operations.ts';
 import { InvariantViolation } from '../invariants/violation.ts';

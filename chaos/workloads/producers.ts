@@ -1,5 +1,5 @@
-import { COMPRESSION, loadCompressor, setCodec } from '../../src/protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
+import { COMPRESSION, loadCompressor, setCodec } from '../../src/core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../../src/core/protocol/codecs/javascript.ts';
 import { ConsumerLoop } from './consumer-loop.ts';
 import { ProducerLoop } from './producer-loop.ts';
 import { SideTopic } from './side-topic.ts';

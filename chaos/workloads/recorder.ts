@@ -1,4 +1,4 @@
-import type { RecoveryPreview } from '../../src/server/quorum-recovery/plans.ts';
+import type { RecoveryPreview } from '../../src/core/server/quorum-recovery/plans.ts';
 import { CompactHistory } from '../checker/compact-history.ts';
 import type { History, Operation, SeenRecord } from '../checker/history.ts';
 import type { StartMoved } from '../invariants/log-starts.ts';

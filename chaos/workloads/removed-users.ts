@@ -1,9 +1,9 @@
-import { setPassword } from '../../src/client/admin/users.ts';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { ScramClient } from '../../src/security/scram-client.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { saslAuthenticator } from '../../src/transport/rpc/sasl-client.ts';
+import { setPassword } from '../../src/core/client/admin/users.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { ScramClient } from '../../src/core/security/scram-client.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { saslAuthenticator } from '../../src/core/transport/rpc/sasl-client.ts';
 import { ActionLoop } from './action-loop.ts';
 import { Intrusion } from './intruder.ts';
 import type { WorkloadKind } from './workload.ts';

@@ -1,5 +1,5 @@
-import { REPLACEMENT_DELAY } from '../../src/cluster/metadata/broker-configs.ts';
-import { type MetadataImage, NO_LEADER, targetReplicasOf } from '../../src/cluster/metadata/image.ts';
+import { REPLACEMENT_DELAY } from '../../src/core/cluster/metadata/broker-configs.ts';
+import { type MetadataImage, NO_LEADER, targetReplicasOf } from '../../src/core/cluster/metadata/image.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';

@@ -3,15 +3,15 @@
  * job results. Reports what goes missing to the history checker, with its true age.
  */
 
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
 import {
   RECORD_BATCH_HEADER_BYTES,
   readBatchHeader,
   splitBatches,
-} from '../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
-import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
+import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { Missing } from '../checker/history.ts';
 import type { SimDisk } from '../sim/disk.ts';
 import { ActionLoop } from './action-loop.ts';

@@ -1,5 +1,5 @@
-import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
-import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
+import { ConsumerGroupHeartbeat } from '../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { OffsetCommit } from '../../src/core/protocol/messages/offset-commit.ts';
 import { ActionLoop } from './action-loop.ts';
 import { errorIn, SingleRequests } from './single-requests.ts';
 import type { WorkloadContext, WorkloadKind } from './workload.ts';

@@ -1,8 +1,8 @@
 import type { KafkaError } from '../../src/client/index.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../src/core/protocol/messages/delete-topics.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
 import type { Outcome, TopicChange } from '../checker/history.ts';
 import type { Prng } from '../sim/prng.ts';
 import { ActionLoop } from './action-loop.ts';

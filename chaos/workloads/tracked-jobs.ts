@@ -3,8 +3,8 @@
  * `checker/tracked-jobs.ts` compares the statuses with what happened.
  */
 
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
 import {
   type FlowIds,
   type Job,

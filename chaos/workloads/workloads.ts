@@ -1,5 +1,5 @@
 import { type ClientEvents, LogTruncationError, type SaslOptions } from '../../src/client/index.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { Coverage } from '../coverage.ts';
 import { Prng } from '../sim/prng.ts';

@@ -63,8 +63,8 @@ async function bundleLibrary(outdir) {
       ...moduleOptions,
       entryPoints: {
         ...Object.fromEntries(modulePaths.map(([path, source]) => [path, `src/${source}.ts`])),
-        'compression/thread': 'src/server/apis/compression/thread.ts',
-        'log/compaction/thread': 'src/storage/log/compaction/thread.ts',
+        'compression/thread': 'src/core/server/apis/compression/thread.ts',
+        'log/compaction/thread': 'src/core/storage/log/compaction/thread.ts',
       },
       outdir,
       chunkNames: 'chunks/[name]-[hash]',

@@ -1,4 +1,4 @@
-import { BROKER_CONFIGS } from '../../src/cluster/metadata/broker-configs.ts';
+import { BROKER_CONFIGS } from '../../src/core/cluster/metadata/broker-configs.ts';
 import { markdownTable } from './markdown.ts';
 
 const SET_FOR = { one: 'one broker', all: 'all brokers' };

@@ -1,5 +1,5 @@
-import { type ConfigKey, configKeys } from '../../src/server/config/config-keys.ts';
-import { withUnit } from '../../src/server/config/config-values.ts';
+import { type ConfigKey, configKeys } from '../../src/core/server/config/config-keys.ts';
+import { withUnit } from '../../src/core/server/config/config-values.ts';
 import { markdownTable } from './markdown.ts';
 
 /** The keys of a node's config file. */

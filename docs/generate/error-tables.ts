@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLIENT_ADVICE, type ClientErrorCode } from '../../src/client/error-advice.ts';
-import { adviceFor } from '../../src/protocol/errors/error-advice.ts';
-import { ERRORS } from '../../src/protocol/errors/errors.ts';
+import { CLIENT_ADVICE, type ClientErrorCode } from '../../src/core/client/error-advice.ts';
+import { adviceFor } from '../../src/core/protocol/errors/error-advice.ts';
+import { ERRORS } from '../../src/core/protocol/errors/errors.ts';
 import { markdownTable } from './markdown.ts';
 
 /** The meaning of each `ClientError` code. */

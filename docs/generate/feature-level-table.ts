@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
-import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { markdownTable } from './markdown.ts';
 
 /** Lists what each feature level enables. The descriptions are docstrings, which keeps them out of the bundles. */
 export function featureLevelTable(): string {
-  const source = readFileSync('src/protocol/feature-levels.ts', 'utf8');
+  const source = readFileSync('src/core/protocol/feature-levels.ts', 'utf8');
   const byLevel = new Map([[OLDEST_PROTOCOL_VERSION, ['The oldest supported level.']]]);
   for (const [name, level] of Object.entries(FEATURE_LEVEL)) {
     const description = new RegExp(`/\\*\\* (.*) \\*/\\n +${name}:`).exec(source)?.[1];

@@ -1,4 +1,4 @@
-import { MIRROR_METRICS } from '../../src/connectors/mirror/metrics.ts';
+import { MIRROR_METRICS } from '../../src/mirrors/runner/metrics.ts';
 import { fileKeys } from '../../src/connectors/sinks/files/settings.ts';
 import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';

@@ -10,11 +10,11 @@ import {
   type Rules,
   rule,
   shown,
-} from '../client/option-rules.ts';
-import { checkQueueName, queueTopicNames } from '../client/queue/names.ts';
-import { SETTINGS, WORKER } from '../client/queue/options.ts';
-import type { Job } from '../client/queue/types.ts';
-import { didYouMean } from '../platform/text/nearest.ts';
+} from '../core/client/option-rules.ts';
+import { checkQueueName, queueTopicNames } from '../queues/client/names.ts';
+import { SETTINGS, WORKER } from '../queues/client/options.ts';
+import type { Job } from '../queues/client/types.ts';
+import { didYouMean } from '../core/platform/text/nearest.ts';
 import { AppError } from './errors.ts';
 import type * as O from './options.ts';
 import { declaredName, prefixedOptions } from './prefix.ts';

@@ -1,6 +1,6 @@
 /** Derives the plain model of a declaration. */
 
-import { SETTINGS } from '../client/queue/options.ts';
+import { SETTINGS } from '../queues/client/options.ts';
 import { outboxModelOf, sinkConfigOf, sourceConfigOf } from './connector-configs.ts';
 import {
   type Declaration,

@@ -1,6 +1,6 @@
 /** The error of declared applications. */
 
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 
 /** A declaration is invalid, rejects a value, or cannot run. The message gives the cause and the remedy. */
 export class AppError extends Error {

@@ -3,7 +3,7 @@
  * @packageDocumentation
  */
 
-export type * from '../client/declared.ts';
+export type * from '../core/client/declared.ts';
 export { type App, defineApp } from './app.ts';
 export { AppError } from './errors.ts';
 export type * from './model.ts';

@@ -1,7 +1,7 @@
 /** A declaration as plain data, without functions or secrets. `apply` plans from it. */
 
-import type { ScheduleOptions } from '../client/queue/adding/add-types.ts';
-import type { JobPriority, QueueSettings } from '../client/queue/types.ts';
+import type { ScheduleOptions } from '../queues/client/adding/add-types.ts';
+import type { JobPriority, QueueSettings } from '../queues/client/types.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 
 /** What end users may read: their `own` keys or job ids, `all`, or those that match patterns such as `{team}/*`. */

@@ -1,7 +1,7 @@
 /** The options of a declaration and of its steps. */
 
 import type { OdradekOptions } from '../client/node.ts';
-import type { QueueSettings, WorkerEvents, WorkerOptions } from '../client/queue/types.ts';
+import type { QueueSettings, WorkerEvents, WorkerOptions } from '../queues/client/types.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
 import type { StreamsOptions } from '../streams/runtime/options.ts';

@@ -1,7 +1,7 @@
 /** Checks values with any validator that implements Standard Schema (https://standardschema.dev). */
 
-import type { Json } from '../client/declared.ts';
-import { json, type Serde } from '../client/serde.ts';
+import type { Json } from '../core/client/declared.ts';
+import { json, type Serde } from '../core/client/serde.ts';
 import { AppError } from './errors.ts';
 
 /** A problem that a schema has found. */

@@ -1,7 +1,7 @@
 /** Decides the revision of a view, and whether its stored state fits. `apply` and `run` share this. It performs no I/O. */
 
-import { asError } from '../platform/as-error.ts';
-import { partialFingerprintOf, portableFingerprintOf } from '../platform/process/fingerprint.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { partialFingerprintOf, portableFingerprintOf } from '../core/platform/process/fingerprint.ts';
 import { graphOf, StreamsBuilder, topologyOf, useClient } from '../streams/dsl/builder.ts';
 import { checkLineages } from '../streams/runtime/changes.ts';
 import { checkSignature, decodeMetadata } from '../streams/runtime/commit-metadata.ts';

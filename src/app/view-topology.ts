@@ -1,6 +1,6 @@
 /** Builds the topology of a view. */
 
-import { asError } from '../platform/as-error.ts';
+import { asError } from '../core/platform/as-error.ts';
 import { graphOf } from '../streams/dsl/builder.ts';
 import { capturedTableOf } from '../streams/dsl/captured.ts';
 import * as operators from '../streams/dsl/index.ts';

@@ -1,6 +1,6 @@
 /** What backups and restores add to a node. `metadata.ts` has what they add to the cluster metadata. */
 
-import { BackupCoordinator } from '../cluster/coordinator/backups/coordinator.ts';
+import { BackupCoordinator } from './coordinator/coordinator.ts';
 import {
   beginBackup,
   describeBackups,
@@ -9,12 +9,12 @@ import {
   readBackupMetadata,
   readBackupRecords,
   renewBackup,
-} from '../server/apis/handlers/backups.ts';
-import * as restoreApis from '../server/apis/handlers/restore.ts';
-import type { Feature } from '../server/feature.ts';
-import { backupHolds } from '../server/partitions/backup-holds.ts';
-import { cutSourcesOf } from './cut-sources.ts';
-import { RESTORE_CONTROLLER } from './deciders.ts';
+} from './handlers/backups.ts';
+import * as restoreApis from './handlers/restore.ts';
+import type { Feature } from '../core/server/feature.ts';
+import { backupHolds } from './holds.ts';
+import { cutSourcesOf } from './coordinator/cut-sources.ts';
+import { RESTORE_CONTROLLER } from './controller/deciders.ts';
 
 export const BACKUPS: Feature = {
   apis: [

@@ -1,10 +1,10 @@
 /** Warns where access differs from what a command suggests. Nodes of earlier releases cannot be asked. */
 
 import type { NewAclEntry } from '../client/node.ts';
-import { printable } from '../platform/text/printable.ts';
-import { SCRAM_MECHANISMS } from '../protocol/access/scram.ts';
-import type { ResponseOf } from '../protocol/api.ts';
-import type { DescribeUser } from '../protocol/messages/sessions.ts';
+import { printable } from '../core/platform/text/printable.ts';
+import { SCRAM_MECHANISMS } from '../core/protocol/access/scram.ts';
+import type { ResponseOf } from '../core/protocol/api.ts';
+import type { DescribeUser } from '../core/protocol/messages/sessions.ts';
 import type { Connection } from './connection.ts';
 import { note } from './output.ts';
 
@@ -16,7 +16,7 @@ export async function warnOfUnmatched(
   { client }: Pick<Connection, 'client'>,
   entries: readonly NewAclEntry[],
 ): Promise<void> {
-  const { unmatchedAcls } = await import('../client/admin/sessions.ts');
+  const { unmatchedAcls } = await import('../core/client/admin/sessions.ts');
   for (const warning of await unmatchedAcls(client.internalCluster(), entries).catch(() => [])) warn(warning);
 }
 
@@ -25,7 +25,7 @@ export async function describeUser(
   { client }: Pick<Connection, 'client'>,
   user: string,
 ): Promise<User | undefined> {
-  const messages = await import('../protocol/messages/sessions.ts');
+  const messages = await import('../core/protocol/messages/sessions.ts');
   return client
     .internalCluster()
     .sendHedged(messages.DescribeUser, { user })

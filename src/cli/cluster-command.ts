@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageRoot } from '../platform/process/package.ts';
+import { packageRoot } from '../core/platform/process/package.ts';
 
 const isCheckout = existsSync(join(packageRoot, 'src/cli'));
 

@@ -4,7 +4,7 @@
  */
 
 import yargs from 'yargs';
-import { printableLines } from '../platform/text/printable.ts';
+import { printableLines } from '../core/platform/text/printable.ts';
 import { localClusterCommandLine } from './cluster/command-line.ts';
 import { CLUSTER_NAME } from './cluster-command.ts';
 import { run } from './run.ts';

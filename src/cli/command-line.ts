@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
-import { EDITION } from '../platform/editions.ts';
-import { packageVersion } from '../platform/process/package.ts';
+import { EDITION } from '../core/platform/editions.ts';
+import { packageVersion } from '../core/platform/process/package.ts';
 import { addCommands } from './command.ts';
 import { aclsCommand } from './commands/acls.ts';
 import { applyCommand } from './commands/apply.ts';

@@ -3,7 +3,7 @@ import { readFileSync, renameSync, rm, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { Script } from 'node:vm';
-import { packageRoot } from '../platform/process/package.ts';
+import { packageRoot } from '../core/platform/process/package.ts';
 
 interface LoadedProgram<Exports> {
   readonly exports: Exports;

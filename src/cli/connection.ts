@@ -1,9 +1,9 @@
 /** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
 
 import type { Admin, ClusterDescription, Odradek, OdradekOptions, TopicDescription } from '../client/node.ts';
-import { withEdition } from '../platform/editions.ts';
-import type { CloseReason } from '../platform/ports.ts';
-import { CONNECTOR_SOFTWARE_NAME } from '../protocol/messages/api-versions.ts';
+import { withEdition } from '../core/platform/editions.ts';
+import type { CloseReason } from '../core/platform/ports.ts';
+import { CONNECTOR_SOFTWARE_NAME } from '../core/protocol/messages/api-versions.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
 import { credentialsAdvice, credentialsOf } from './credentials.ts';
 import { BOOTSTRAP_ENV, commandEdition, ONE_ADDRESS_ENV } from './options.ts';

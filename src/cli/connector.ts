@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { ConnectorError } from '../connectors/runtime/errors.ts';
-import { asError } from '../platform/as-error.ts';
-import type { Logger } from '../platform/ports.ts';
-import { printable } from '../platform/text/printable.ts';
-import { textOf } from '../platform/text/text-encoding.ts';
+import { asError } from '../core/platform/as-error.ts';
+import type { Logger } from '../core/platform/ports.ts';
+import { printable } from '../core/platform/text/printable.ts';
+import { textOf } from '../core/platform/text/text-encoding.ts';
 import { commandEdition, expandHome, int, integer, oneText, text } from './options.ts';
 import { MultilineError, UsageError } from './run.ts';
 

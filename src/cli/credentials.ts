@@ -1,8 +1,8 @@
 /** Reads the credentials of commands from the environment. Other local users could read a command line. */
 
 import type { OdradekOptions } from '../client/node.ts';
-import { environmentToken, tokenVariable } from '../platform/process/token.ts';
-import { CLUSTER_SECRET } from '../security/principal.ts';
+import { environmentToken, tokenVariable } from '../core/platform/process/token.ts';
+import { CLUSTER_SECRET } from '../core/security/principal.ts';
 import { UsageError } from './run.ts';
 
 /** Returns a user and password, a token, or the cluster secret, in that order of precedence. */

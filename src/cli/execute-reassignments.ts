@@ -1,14 +1,14 @@
 /** Prints a reassignment plan, or executes it and waits for it to complete. */
 
-import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
-import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
-import type { OngoingReassignment } from '../client/admin/types.ts';
+import { fetchBrokerLogs } from '../core/client/admin/health/cluster-health.ts';
+import { ReplicaLogs } from '../core/client/admin/health/partition-health.ts';
+import type { OngoingReassignment } from '../core/client/admin/types.ts';
 import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
-import { partitionName } from '../client/topic-partition.ts';
-import { nodeClock } from '../platform/time/clock.ts';
-import { sleep } from '../platform/time/retry.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
-import { nodeDownText } from '../protocol/scaling/obstacles.ts';
+import { partitionName } from '../core/client/topic-partition.ts';
+import { nodeClock } from '../core/platform/time/clock.ts';
+import { sleep } from '../core/platform/time/retry.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
+import { nodeDownText } from '../core/protocol/scaling/obstacles.ts';
 import type { Connection } from './connection.ts';
 import { interruption } from './interrupt.ts';
 import { noteOnce, say, sayJson, table } from './output.ts';

@@ -1,7 +1,7 @@
-import { WHILE_DISAGREEING } from '../client/admin/health/disagreements.ts';
-import type { FailureReport } from '../client/admin/health/redundancy.ts';
-import { printable } from '../platform/text/printable.ts';
-import { impactTexts } from '../protocol/recovery/failure-impact.ts';
+import { WHILE_DISAGREEING } from '../core/client/admin/health/disagreements.ts';
+import type { FailureReport } from '../core/client/admin/health/redundancy.ts';
+import { printable } from '../core/platform/text/printable.ts';
+import { impactTexts } from '../core/protocol/recovery/failure-impact.ts';
 import { green, yellow } from './style.ts';
 
 /** Formats what the failure of one node, machine or rack would affect. */

@@ -1,10 +1,10 @@
 /** Loads a node's configuration from `--config`, the environment and `--set`. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { asError } from '../platform/as-error.ts';
-import { textOf } from '../platform/text/text-encoding.ts';
-import type { DirectoryKind } from '../server/config/config-placeholders.ts';
-import type { ResolvedConfig } from '../server/config/config-sources.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { textOf } from '../core/platform/text/text-encoding.ts';
+import type { DirectoryKind } from '../core/server/config/config-placeholders.ts';
+import type { ResolvedConfig } from '../core/server/config/config-sources.ts';
 import { expandHome, repeated } from './options.ts';
 import { UsageError } from './run.ts';
 
@@ -26,8 +26,8 @@ export const configOptions = {
  */
 export async function loadConfig({ config, set, defaults }: ConfigArguments): Promise<ResolvedConfig> {
   const [{ CONFIG_FILE_ENV, resolveConfig }, { ConfigError }] = await Promise.all([
-    import('../server/config/config-sources.ts'),
-    import('../server/config/config-check.ts'),
+    import('../core/server/config/config-sources.ts'),
+    import('../core/server/config/config-check.ts'),
   ]);
   const name = config ?? process.env[CONFIG_FILE_ENV];
   try {

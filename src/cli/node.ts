@@ -2,12 +2,12 @@
 
 import { resolve } from 'node:path';
 import type { OdradekNode } from '../node/odradek-node.ts';
-import { EDITION } from '../platform/editions.ts';
-import { DiskError } from '../platform/ports.ts';
-import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
-import { limitYoungGeneration } from '../platform/process/v8-flags.ts';
-import { sleep } from '../platform/time/retry.ts';
-import type { NodeConfig } from '../server/config/config.ts';
+import { EDITION } from '../core/platform/editions.ts';
+import { DiskError } from '../core/platform/ports.ts';
+import { crashOnUncaught, exitImmediately, exitProcess } from '../core/platform/process/crash.ts';
+import { limitYoungGeneration } from '../core/platform/process/v8-flags.ts';
+import { sleep } from '../core/platform/time/retry.ts';
+import type { NodeConfig } from '../core/server/config/config.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { EDITION_ENV } from './options.ts';
 import { run } from './run.ts';
@@ -147,7 +147,7 @@ async function explain(error: unknown, config: NodeConfig): Promise<string> {
   if (error instanceof DiskError && error.code !== 'EBUSY')
     return `the data directory ${dataDir} cannot be used: ${error.message}; fix this error, or set dataDir to another directory`;
   if ('code' in error && error.code === 'EADDRINUSE' && 'port' in error) {
-    const { listenerConfigs } = await import('../server/config/listener-config.ts');
+    const { listenerConfigs } = await import('../core/server/config/listener-config.ts');
     const key = listenerConfigs(config).find(({ port }) => port === error.port)?.portKey;
     return `port ${error.port} is in use by another process; stop that process, or choose another port with --set ${key}=N`;
   }

@@ -1,11 +1,11 @@
 /** Parses and validates option values. An invalid value causes a usage error that states what is expected. */
 
-import { bootstrapOf, EDITION_ENV } from '../client/environment.ts';
-import { EDITION } from '../platform/editions.ts';
+import { bootstrapOf, EDITION_ENV } from '../core/client/environment.ts';
+import { EDITION } from '../core/platform/editions.ts';
 import { UsageError } from './run.ts';
 
-export { BOOTSTRAP_ENV, EDITION_ENV, ONE_ADDRESS_ENV } from '../client/environment.ts';
-export { expandHome } from '../platform/process/environment.ts';
+export { BOOTSTRAP_ENV, EDITION_ENV, ONE_ADDRESS_ENV } from '../core/client/environment.ts';
+export { expandHome } from '../core/platform/process/environment.ts';
 
 /** The default value of --bootstrap. */
 export const DEFAULT_BOOTSTRAP = bootstrapOf(process.env);

@@ -1,7 +1,7 @@
 /** Prints text, JSON and aligned tables to the standard output. */
 
-import { withoutPasswords } from '../platform/text/passwords.ts';
-import { printable, printableJson, printableLines } from '../platform/text/printable.ts';
+import { withoutPasswords } from '../core/platform/text/passwords.ts';
+import { printable, printableJson, printableLines } from '../core/platform/text/printable.ts';
 import { aroundColours } from './style.ts';
 
 let outputClosed: () => void = () => process.exit(process.exitCode ?? 0);

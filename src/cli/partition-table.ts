@@ -3,9 +3,9 @@ import {
   countStates,
   isLost,
   PARTITION_STATES,
-} from '../client/admin/health/partition-health.ts';
-import type { PartitionHealth, PartitionState } from '../client/admin/operation-types.ts';
-import { partitionName } from '../client/topic-partition.ts';
+} from '../core/client/admin/health/partition-health.ts';
+import type { PartitionHealth, PartitionState } from '../core/client/admin/operation-types.ts';
+import { partitionName } from '../core/client/topic-partition.ts';
 import { type Cell, table } from './output.ts';
 import { bold, green, red, yellow } from './style.ts';
 

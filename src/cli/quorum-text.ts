@@ -1,5 +1,5 @@
 import type { QuorumDescription } from '../client/node.ts';
-import { votersDuplicated, votersLost } from '../protocol/recovery/voter-states.ts';
+import { votersDuplicated, votersLost } from '../core/protocol/recovery/voter-states.ts';
 import { table } from './output.ts';
 import { bold, red } from './style.ts';
 

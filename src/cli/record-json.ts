@@ -3,7 +3,7 @@
  * nothing is lost or guessed.
  */
 
-import type { RecordData } from '../protocol/records/record-decoder.ts';
+import type { RecordData } from '../core/protocol/records/record-decoder.ts';
 import type { SchemaId } from '../schemas/serdes/wire-format.ts';
 import { parseJson, printJson } from '../values/json.ts';
 import { floatOf, NumberLiteral } from '../values/numbers.ts';

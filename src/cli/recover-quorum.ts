@@ -2,28 +2,28 @@
 
 import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { parseQuorumId } from '../cluster/raft/quorum-id.ts';
+import { parseQuorumId } from '../core/cluster/raft/quorum-id.ts';
 import { EMPTY_IMAGE } from '../node/metadata.ts';
-import { nodeRandom } from '../platform/crypto/random.ts';
-import { lockDirectory } from '../platform/disk/directory-lock.ts';
-import { createLogger, prettyStream } from '../platform/logging/logger.ts';
-import { dataDisk } from '../platform/node-platform.ts';
-import { nodeCrash } from '../platform/process/crash.ts';
-import { addressText } from '../platform/text/address.ts';
-import { nodeClock } from '../platform/time/clock.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
-import { checkOldVoters, type VoterProbe } from '../server/quorum-recovery/old-voters.ts';
+import { nodeRandom } from '../core/platform/crypto/random.ts';
+import { lockDirectory } from '../core/platform/disk/directory-lock.ts';
+import { createLogger, prettyStream } from '../core/platform/logging/logger.ts';
+import { dataDisk } from '../core/platform/node-platform.ts';
+import { nodeCrash } from '../core/platform/process/crash.ts';
+import { addressText } from '../core/platform/text/address.ts';
+import { nodeClock } from '../core/platform/time/clock.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
+import { checkOldVoters, type VoterProbe } from '../core/server/quorum-recovery/old-voters.ts';
 import {
   type JoinPreview,
   planJoin,
   planRecovery,
   type RecoveryPreview,
-} from '../server/quorum-recovery/plans.ts';
+} from '../core/server/quorum-recovery/plans.ts';
 import {
   type RecoveryPorts,
   readStoppedNode,
   type StoppedNode,
-} from '../server/quorum-recovery/stopped-node.ts';
+} from '../core/server/quorum-recovery/stopped-node.ts';
 import { probePort } from './cluster/readiness.ts';
 import { dataDirOf } from './dump/run-dump.ts';
 import { type Cell, note, say, sayJson, table } from './output.ts';

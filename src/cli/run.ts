@@ -1,9 +1,9 @@
 import type { Argv } from 'yargs';
-import { asError } from '../platform/as-error.ts';
-import { registerTwin } from '../platform/process/twin-classes.ts';
-import { nearest } from '../platform/text/nearest.ts';
-import { mayHoldPassword, withoutPasswords } from '../platform/text/passwords.ts';
-import { printable, printableLines } from '../platform/text/printable.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
+import { nearest } from '../core/platform/text/nearest.ts';
+import { mayHoldPassword, withoutPasswords } from '../core/platform/text/passwords.ts';
+import { printable, printableLines } from '../core/platform/text/printable.ts';
 import { watchOutput } from './output.ts';
 
 /** An invalid command line or configuration. The process exits with status 2. */

@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs';
 import { applyEdits, format, stripComments } from 'jsonc-parser';
-import { textOf } from '../platform/text/text-encoding.ts';
+import { textOf } from '../core/platform/text/text-encoding.ts';
 import type { SchemaType } from '../schemas/registry/formats/format.ts';
 import { UsageError } from './run.ts';
 

@@ -1,6 +1,6 @@
 /** Connects the commands to the cluster's schema registry. */
 
-import type { JsonContext } from '../client/json-options.ts';
+import type { JsonContext } from '../core/client/json-options.ts';
 import { registryTokens } from '../schemas/serdes/registry-tokens.ts';
 import type { TypedSchemas } from '../schemas/serdes/typed.ts';
 import { tokenReader } from './credentials.ts';

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { optimizeSooner, startWithSmallHeap, stayOptimized } from '../platform/process/v8-flags.ts';
+import { optimizeSooner, startWithSmallHeap, stayOptimized } from '../core/platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { NodeArguments, NodePorts } from './node.ts';
 

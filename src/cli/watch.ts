@@ -1,9 +1,9 @@
 /** `--watch` refreshes the output periodically. It redraws in place on a terminal, and appends otherwise. */
 
-import { asError } from '../platform/as-error.ts';
-import { printable } from '../platform/text/printable.ts';
-import { sleep } from '../platform/time/retry.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { printable } from '../core/platform/text/printable.ts';
+import { sleep } from '../core/platform/time/retry.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
 import { interruption } from './interrupt.ts';
 import { flag, integer, NUMERIC } from './options.ts';
 import { forTerminal, say, sayJson } from './output.ts';

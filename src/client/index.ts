@@ -10,43 +10,43 @@
  * requests through `cluster/cluster.ts`.
  */
 
-import type { WithoutSerde } from '../platform/editions.ts';
+import type { WithoutSerde } from '../core/platform/editions.ts';
 import { Admin } from './admin/admin.ts';
-import type { AdminOptions } from './admin/types.ts';
-import { ClientContext, type ClientPorts } from './client-context.ts';
-import type { ConsumerRecord, Deserializers } from './consumer/options.ts';
-import { ADMIN_RULES, CoreClient } from './core-client.ts';
-import { closedError } from './errors.ts';
-import { addKafkaJsStubs } from './kafkajs-hints.ts';
-import { LiveConnection } from './live/connection.ts';
-import { type CurrentRecord, type LookupOptions, Lookups } from './live/lookups.ts';
-import type { DefaultValue, SubscribeOptions, TableOptions } from './live/options.ts';
-import { Subscription } from './live/subscription.ts';
-import { Table } from './live/table.ts';
-import type { ClientOptions } from './options.ts';
-import { Queue } from './queue/queue.ts';
-import type { QueueOptions } from './queue/types.ts';
-import type { Deserializer, TextOrBytes } from './serde.ts';
-import { SHARE_CONSUMER_RULES, ShareConsumer } from './share/share-consumer.ts';
-import type { ShareConsumerOptions } from './share/types.ts';
+import type { AdminOptions } from '../core/client/admin/types.ts';
+import { ClientContext, type ClientPorts } from '../core/client/client-context.ts';
+import type { ConsumerRecord, Deserializers } from '../core/client/consumer/options.ts';
+import { ADMIN_RULES, CoreClient } from '../core/client/core-client.ts';
+import { closedError } from '../core/client/errors.ts';
+import { addKafkaJsStubs } from '../core/client/kafkajs-hints.ts';
+import { LiveConnection } from '../live/client/connection.ts';
+import { type CurrentRecord, type LookupOptions, Lookups } from '../live/client/lookups.ts';
+import type { DefaultValue, SubscribeOptions, TableOptions } from '../live/client/options.ts';
+import { Subscription } from '../live/client/subscription.ts';
+import { Table } from '../live/client/table.ts';
+import type { ClientOptions } from '../core/client/options.ts';
+import { Queue } from '../queues/client/queue.ts';
+import type { QueueOptions } from '../queues/client/types.ts';
+import type { Deserializer, TextOrBytes } from '../core/client/serde.ts';
+import { SHARE_CONSUMER_RULES, ShareConsumer } from '../queues/client/share/share-consumer.ts';
+import type { ShareConsumerOptions } from '../queues/client/share/types.ts';
 
-export { type ErrorName, KafkaError } from '../protocol/errors/errors.ts';
-export type { RecordHeader } from '../protocol/records/record-batch-builder.ts';
-export { BatchLimitError } from '../protocol/records/record-decoder.ts';
-export type * from '../protocol/scaling/types.ts';
+export { type ErrorName, KafkaError } from '../core/protocol/errors/errors.ts';
+export type { RecordHeader } from '../core/protocol/records/record-batch-builder.ts';
+export { BatchLimitError } from '../core/protocol/records/record-decoder.ts';
+export type * from '../core/protocol/scaling/types.ts';
 export { Admin } from './admin/admin.ts';
-export type * from './admin/operation-types.ts';
-export type { DrainedJobs, DrainOptions, FoundJob } from './admin/queues/job-control-types.ts';
-export type * from './admin/queues/job-types.ts';
-export type { ListQueueKeysOptions, QueueKey, QueueKeys } from './admin/queues/keys.ts';
-export type * from './admin/queues/types.ts';
-export type * from './admin/types.ts';
-export type { ClientPorts } from './client-context.ts';
-export type { ClientEvents, ClientStatus } from './client-events.ts';
-export type { CloseOptions } from './close-limit.ts';
-export { Consumer, type PollOptions } from './consumer/consumer.ts';
-export type { ConsumerHealth } from './consumer/health.ts';
-export type { OffsetAndTimestamp } from './consumer/offset-lookups.ts';
+export type * from '../core/client/admin/operation-types.ts';
+export type { DrainedJobs, DrainOptions, FoundJob } from '../queues/client/admin/job-control-types.ts';
+export type * from '../queues/client/admin/job-types.ts';
+export type { ListQueueKeysOptions, QueueKey, QueueKeys } from '../queues/client/admin/keys.ts';
+export type * from '../queues/client/admin/types.ts';
+export type * from '../core/client/admin/types.ts';
+export type { ClientPorts } from '../core/client/client-context.ts';
+export type { ClientEvents, ClientStatus } from '../core/client/client-events.ts';
+export type { CloseOptions } from '../core/client/close-limit.ts';
+export { Consumer, type PollOptions } from '../core/client/consumer/consumer.ts';
+export type { ConsumerHealth } from '../core/client/consumer/health.ts';
+export type { OffsetAndTimestamp } from '../core/client/consumer/offset-lookups.ts';
 export type {
   ConsumerLimits,
   ConsumerOptions,
@@ -58,9 +58,9 @@ export type {
   RebalanceListener,
   StartFrom,
   TopicPartition,
-} from './consumer/options.ts';
-export type { PauseTargets } from './consumer/pauses.ts';
-export type * from './consumer/run/types.ts';
+} from '../core/client/consumer/options.ts';
+export type { PauseTargets } from '../core/client/consumer/pauses.ts';
+export type * from '../core/client/consumer/run/types.ts';
 export {
   ClientError,
   type ClientErrorCode,
@@ -69,10 +69,10 @@ export {
   LogTruncationError,
   OffsetResetError,
   UnrecoverableError,
-} from './errors.ts';
-export type { JsonOptions } from './json-options.ts';
-export type { KeyFilterOptions } from './key-filter.ts';
-export type { CurrentRecord, LookupOptions } from './live/lookups.ts';
+} from '../core/client/errors.ts';
+export type { JsonOptions } from '../core/client/json-options.ts';
+export type { KeyFilterOptions } from '../core/client/key-filter.ts';
+export type { CurrentRecord, LookupOptions } from '../live/client/lookups.ts';
 export type {
   LiveError,
   LiveStatus,
@@ -81,10 +81,10 @@ export type {
   SubscriptionPosition,
   SubscriptionStart,
   TableOptions,
-} from './live/options.ts';
-export { Subscription, type SubscriptionEvents } from './live/subscription.ts';
-export { Table, type TableEvents } from './live/table.ts';
-export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from './metrics.ts';
+} from '../live/client/options.ts';
+export { Subscription, type SubscriptionEvents } from '../live/client/subscription.ts';
+export { Table, type TableEvents } from '../live/client/table.ts';
+export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from '../core/client/metrics.ts';
 export type {
   ClientOptions,
   OdradekOptions,
@@ -92,25 +92,25 @@ export type {
   SaslPasswordOptions,
   SaslTokenOptions,
   TokenResult,
-} from './options.ts';
-export { SendManyError } from './producer/delivery.ts';
-export type { Acks, ProducerLimits, ProducerOptions } from './producer/options.ts';
-export { type Partitioner, type PartitionerInput, roundRobin } from './producer/partitioning.ts';
-export { Producer, type SendOptions } from './producer/producer.ts';
-export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
+} from '../core/client/options.ts';
+export { SendManyError } from '../core/client/producer/delivery.ts';
+export type { Acks, ProducerLimits, ProducerOptions } from '../core/client/producer/options.ts';
+export { type Partitioner, type PartitionerInput, roundRobin } from '../core/client/producer/partitioning.ts';
+export { Producer, type SendOptions } from '../core/client/producer/producer.ts';
+export type { HeadersInput, ProducerRecord, RecordMetadata } from '../core/client/producer/record.ts';
 export {
   type OffsetSource,
   type Transaction,
   TransactionalProducer,
-} from './producer/transactional-producer.ts';
-export * from './queue/adding/add-types.ts';
-export { type DeadJob, DeadLetters } from './queue/dead-letters/dead-letters.ts';
-export { Queue } from './queue/queue.ts';
-export type * from './queue/tracking/flow-types.ts';
-export type * from './queue/tracking/job-record-types.ts';
-export type * from './queue/tracking/job-status.ts';
-export type * from './queue/types.ts';
-export { Worker } from './queue/workers/worker.ts';
+} from '../core/client/producer/transactional-producer.ts';
+export * from '../queues/client/adding/add-types.ts';
+export { type DeadJob, DeadLetters } from '../queues/client/dead-letters/dead-letters.ts';
+export { Queue } from '../queues/client/queue.ts';
+export type * from '../queues/client/tracking/flow-types.ts';
+export type * from '../queues/client/tracking/job-record-types.ts';
+export type * from '../queues/client/tracking/job-status.ts';
+export type * from '../queues/client/types.ts';
+export { Worker } from '../queues/client/workers/worker.ts';
 export {
   bytes,
   type Deserializer,
@@ -121,12 +121,12 @@ export {
   string,
   type TextOrBytes,
   text,
-} from './serde.ts';
-export { ShareConsumer } from './share/share-consumer.ts';
-export type * from './share/types.ts';
-export type { TracedRecord, Tracing } from './tracing.ts';
-export type { Abortable, CallOptions } from './waiting.ts';
-export type { WriteTimeout } from './write-deadline.ts';
+} from '../core/client/serde.ts';
+export { ShareConsumer } from '../queues/client/share/share-consumer.ts';
+export type * from '../queues/client/share/types.ts';
+export type { TracedRecord, Tracing } from '../core/client/tracing.ts';
+export type { Abortable, CallOptions } from '../core/client/waiting.ts';
+export type { WriteTimeout } from '../core/client/write-deadline.ts';
 
 /** Every queue object has its own producers, so opening one per job is a leak. */
 const QUEUE_OBJECTS_WARNING = 100;

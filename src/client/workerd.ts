@@ -1,18 +1,18 @@
 /** The client for Cloudflare Workers, where a connection can be used only by the request that opened it. */
 
-import { browserClock, browserRandom } from '../platform/browser.ts';
-import type { EditionOption } from '../platform/editions.ts';
-import { zstdOfZlib } from '../platform/native-codecs.ts';
-import type { Connection, Dialer, Timer } from '../platform/ports.ts';
-import { currentRequest, workerdTimers } from '../platform/workerd.ts';
-import { COMPRESSION, type CodecLoader } from '../protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
-import { WebSocketDialer } from '../transport/websocket/web-socket-dialer.ts';
-import type { ClientEvents, ClientStatus } from './client-events.ts';
-import type { CloseOptions } from './close-limit.ts';
-import { ClientError } from './errors.ts';
+import { browserClock, browserRandom } from '../core/platform/browser.ts';
+import type { EditionOption } from '../core/platform/editions.ts';
+import { zstdOfZlib } from '../core/platform/native-codecs.ts';
+import type { Connection, Dialer, Timer } from '../core/platform/ports.ts';
+import { currentRequest, workerdTimers } from '../core/platform/workerd.ts';
+import { COMPRESSION, type CodecLoader } from '../core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../core/protocol/codecs/javascript.ts';
+import { WebSocketDialer } from '../core/transport/websocket/web-socket-dialer.ts';
+import type { ClientEvents, ClientStatus } from '../core/client/client-events.ts';
+import type { CloseOptions } from '../core/client/close-limit.ts';
+import { ClientError } from '../core/client/errors.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
-import type { Checked, OdradekOptions } from './options.ts';
+import type { Checked, OdradekOptions } from '../core/client/options.ts';
 
 export * from './index.ts';
 

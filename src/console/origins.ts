@@ -1,5 +1,5 @@
 import type { ClusterDescription } from '../client/index.ts';
-import { addressText, pointsTo } from '../platform/text/address.ts';
+import { addressText, pointsTo } from '../core/platform/text/address.ts';
 
 type Broker = ClusterDescription['brokers'][number];
 

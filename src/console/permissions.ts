@@ -1,5 +1,5 @@
 /** Checks the user's permissions, so that the console offers only authorized actions. */
-import type { Operation } from '../protocol/access/access.ts';
+import type { Operation } from '../core/protocol/access/access.ts';
 import { Feed } from './feed.ts';
 import { nodes } from './feeds.ts';
 import { admin } from './session.ts';

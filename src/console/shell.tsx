@@ -1,7 +1,7 @@
 import type { ComponentType } from 'preact';
 import { useEffect } from 'preact/hooks';
-import type { Operation } from '../protocol/access/access.ts';
-import { COMPRESSION, loadCodec } from '../protocol/codecs/compression.ts';
+import type { Operation } from '../core/protocol/access/access.ts';
+import { COMPRESSION, loadCodec } from '../core/protocol/codecs/compression.ts';
 import { ClusterPage } from './cluster/cluster-page.tsx';
 import { useFeeds } from './feed.ts';
 import { logs, minIsrs, nodes, topics } from './feeds.ts';
@@ -79,14 +79,14 @@ const SECTIONS: readonly [Section, ...Section[]] = [
       // Preload the admin client's code, so that the page still works if the node that serves it goes down.
       const [{ QueuesPage }] = await Promise.all([
         import('./queues/queues-page.tsx'),
-        import('../client/admin/queues/queues.ts'),
+        import('../queues/client/admin/queues.ts'),
       ]);
       return QueuesPage;
     }),
     detail: lazyPage(async () => {
       const [{ QueuePage }] = await Promise.all([
         import('./queues/queue-page.tsx'),
-        import('../client/queue/engine.ts'),
+        import('../queues/client/engine.ts'),
       ]);
       return QueuePage;
     }),
@@ -141,7 +141,7 @@ const SECTIONS: readonly [Section, ...Section[]] = [
       // first use, when the node that serves the console may be down.
       const [{ AccessPage }] = await Promise.all([
         import('./access/access-page.tsx'),
-        import('../client/security.ts'),
+        import('../core/client/security.ts'),
       ]);
       return AccessPage;
     }),

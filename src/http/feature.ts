@@ -1,10 +1,10 @@
 /** Connects the HTTP API to a node. Most nodes never get such a request, so the API is loaded on demand. */
 
-import { silentMeter } from '../platform/metrics/silent-meter.ts';
-import { certificatePrincipal } from '../server/config/security-settings.ts';
-import type { Feature, NodeParts } from '../server/feature.ts';
-import type { HttpApi } from '../server/http/api.ts';
-import type { HttpApiHost } from '../server/http/host.ts';
+import { silentMeter } from '../core/platform/metrics/silent-meter.ts';
+import { certificatePrincipal } from '../core/server/config/security-settings.ts';
+import type { Feature, NodeParts } from '../core/server/feature.ts';
+import type { HttpApi } from './api.ts';
+import type { HttpApiHost } from './host.ts';
 
 const API_PATHS = /^\/(v1|topics|v3|kafka\/v3)\//;
 const LEADER_TIMEOUT_MS = 5000;
@@ -16,7 +16,7 @@ export const HTTP_API: Feature = {
     return {
       onHttp(request, listener) {
         if (!API_PATHS.test(request.url)) return undefined;
-        api ??= import('../server/http/api.ts').then((layer) => new layer.HttpApi(hostOf(node)));
+        api ??= import('./api.ts').then((layer) => new layer.HttpApi(hostOf(node)));
         return api.then((loaded) => loaded.handle(request, listener));
       },
     };

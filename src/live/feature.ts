@@ -1,15 +1,15 @@
 /** What live data adds to a node: push subscriptions and key lookups. */
 
-import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
-import { lookupKeys } from '../server/apis/handlers/lookup-keys.ts';
-import * as subscriptionApis from '../server/apis/handlers/subscribe.ts';
-import { KeyLookups } from '../server/apis/key-lookups.ts';
-import { Subscribers } from '../server/apis/subscribers.ts';
-import type { Attached, Feature, NodeParts } from '../server/feature.ts';
-import { EndUserStatuses } from '../server/subscriptions/end-user-statuses.ts';
-import { SubscriptionService } from '../server/subscriptions/service.ts';
+import { isOutOfTouch } from '../core/cluster/metadata/sections/brokers.ts';
+import { lookupKeys } from './handlers/lookup-keys.ts';
+import * as subscriptionApis from './handlers/subscribe.ts';
+import { KeyLookups } from './handlers/key-lookups.ts';
+import { Subscribers } from './handlers/subscribers.ts';
+import type { Attached, Feature, NodeParts } from '../core/server/feature.ts';
+import { EndUserStatuses } from './subscriptions/end-user-statuses.ts';
+import { SubscriptionService } from './subscriptions/service.ts';
 
-declare module '../server/apis/context.ts' {
+declare module '../core/server/apis/context.ts' {
   interface FeatureContext {
     readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find'>;
     readonly keyLookups: Pick<KeyLookups, 'serve'>;

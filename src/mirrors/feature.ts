@@ -1,15 +1,15 @@
 /** What mirrors and standbys add to a node. `metadata.ts` has what they add to the cluster metadata. */
 
-import { cutSourcesOf } from '../backups/cut-sources.ts';
-import { StandbyCoordinator } from '../cluster/coordinator/standbys/coordinator.ts';
-import { neededByHeldCut } from '../cluster/metadata/sections/standby-cuts.ts';
-import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
-import * as freezeApis from '../server/apis/handlers/freeze.ts';
-import * as mirrorApis from '../server/apis/handlers/mirror.ts';
-import * as rewindApis from '../server/apis/handlers/rewind.ts';
-import * as standbyApis from '../server/apis/handlers/standby.ts';
-import type { Feature } from '../server/feature.ts';
-import { MIRROR_CONTROLLER } from './deciders.ts';
+import { cutSourcesOf } from '../backups/coordinator/cut-sources.ts';
+import { StandbyCoordinator } from './coordinator/coordinator.ts';
+import { neededByHeldCut } from './metadata/sections/standby-cuts.ts';
+import { neededByStandbys } from './metadata/sections/standbys.ts';
+import * as freezeApis from './handlers/freeze.ts';
+import * as mirrorApis from './handlers/mirror.ts';
+import * as rewindApis from './handlers/rewind.ts';
+import * as standbyApis from './handlers/standby.ts';
+import type { Feature } from '../core/server/feature.ts';
+import { MIRROR_CONTROLLER } from './controller/deciders.ts';
 
 export const MIRRORS: Feature = {
   apis: [freezeApis, mirrorApis, rewindApis, standbyApis].flatMap((apis) => Object.values(apis)),

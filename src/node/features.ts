@@ -4,8 +4,8 @@ import { LIVE_DATA } from '../live/feature.ts';
 import { MIRRORS } from '../mirrors/feature.ts';
 import { QUEUES } from '../queues/feature.ts';
 import { SCHEMA_VALIDATION } from '../schemas/feature.ts';
-import { consoleLoginRoutes } from '../server/console-login/routes.ts';
-import type { Feature } from '../server/feature.ts';
+import { consoleLoginRoutes } from './console-login/routes.ts';
+import type { Feature } from '../core/server/feature.ts';
 
 const CONSOLE_LOGIN: Feature = {
   attach({ config, context, http }) {

@@ -1,7 +1,7 @@
-import { packageRoot } from '../platform/process/package.ts';
-import type { NodeConfig } from '../server/config/config.ts';
-import { consoleRoutes } from '../server/listeners/console.ts';
-import { realPlatform } from '../server/real-platform.ts';
+import { packageRoot } from '../core/platform/process/package.ts';
+import type { NodeConfig } from '../core/server/config/config.ts';
+import { consoleRoutes } from './console-files.ts';
+import { realPlatform } from '../core/server/real-platform.ts';
 import { OdradekNode } from './odradek-node.ts';
 
 /**

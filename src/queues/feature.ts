@@ -1,19 +1,19 @@
 /** What queues add to a node. `metadata.ts` has what they add to the cluster metadata. */
 
-import { PriorityPlacement } from '../cluster/controller/queues/priority-placement.ts';
-import type { ShareCoordinator } from '../cluster/coordinator/share/coordinator.ts';
-import type { SendToNode } from '../cluster/metadata/leader-client.ts';
-import type { Logger } from '../platform/ports.ts';
-import type { Feature } from '../server/feature.ts';
-import { createQueues } from '../server/queues.ts';
-import { QUEUE_APIS } from './apis.ts';
+import { PriorityPlacement } from './controller/priority-placement.ts';
+import type { ShareCoordinator } from './coordinator/coordinator.ts';
+import type { SendToNode } from '../core/cluster/metadata/leader-client.ts';
+import type { Logger } from '../core/platform/ports.ts';
+import type { Feature } from '../core/server/feature.ts';
+import { createQueues } from './services.ts';
+import { QUEUE_APIS } from './handlers/apis.ts';
 import type { JobTracker } from './jobs/tracker.ts';
-import { QUEUE_STEPS } from './produce-steps.ts';
+import { QUEUE_STEPS } from './handlers/produce-steps.ts';
 import type { Scheduler } from './scheduler/scheduler.ts';
 import type { DeadLetterIndexes } from './share/dead-letter-index.ts';
 import type { ShareService } from './share/service.ts';
 
-declare module '../server/apis/context.ts' {
+declare module '../core/server/apis/context.ts' {
   interface FeatureContext {
     readonly shares: ShareService;
     readonly deadLetters: DeadLetterIndexes;

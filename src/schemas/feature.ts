@@ -1,12 +1,12 @@
 /** Connects the validation of schema ids to a node. The registry itself runs beside the node, as a client. */
 
-import type { TopicImage } from '../cluster/metadata/sections/topics.ts';
-import { KafkaError } from '../protocol/errors/errors.ts';
-import type { Next, Outcome, PartitionWrite } from '../server/apis/produce-admission.ts';
-import { SchemaValidator } from '../server/apis/validation/schema-validator.ts';
-import type { Feature } from '../server/feature.ts';
+import type { TopicImage } from '../core/cluster/metadata/sections/topics.ts';
+import { KafkaError } from '../core/protocol/errors/errors.ts';
+import type { Next, Outcome, PartitionWrite } from '../core/server/apis/produce-admission.ts';
+import { SchemaValidator } from './validation/schema-validator.ts';
+import type { Feature } from '../core/server/feature.ts';
 
-declare module '../server/apis/context.ts' {
+declare module '../core/server/apis/context.ts' {
   interface FeatureContext {
     readonly schemaValidator: SchemaValidator;
   }

@@ -1,8 +1,8 @@
 /** The errors of topologies, operators and state stores. */
 
-import { string } from '../client/serde.ts';
-import { asError, asText } from '../platform/as-error.ts';
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { string } from '../core/client/serde.ts';
+import { asError, asText } from '../core/platform/as-error.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 
 /** A topology cannot be built as written. The message gives the cause and the remedy. */
 export class TopologyError extends Error {

@@ -3,7 +3,7 @@
  * @packageDocumentation
  */
 
-export { bytes, json, string } from '../client/serde.ts';
+export { bytes, json, string } from '../core/client/serde.ts';
 export { StreamsApp, streams } from './app.ts';
 export * from './dsl/index.ts';
 export { type HttpQueriesOptions, httpQueries } from './queries/http.ts';

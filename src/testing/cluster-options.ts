@@ -1,7 +1,7 @@
 import type { NewTopic } from '../client/index.ts';
-import type { EditionOption } from '../platform/editions.ts';
-import type { Logger } from '../platform/ports.ts';
-import type { NodeConfigInput } from '../server/config/config.ts';
+import type { EditionOption } from '../core/platform/editions.ts';
+import type { Logger } from '../core/platform/ports.ts';
+import type { NodeConfigInput } from '../core/server/config/config.ts';
 
 /** The keys of a node's config that the cluster sets itself. */
 type OwnKeys =

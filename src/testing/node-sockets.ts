@@ -1,8 +1,8 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { nodeRandom } from '../platform/crypto/random.ts';
-import { retry } from '../platform/time/retry.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
-import type { ListenAddress, Sockets } from '../transport/tcp/sockets.ts';
+import { nodeRandom } from '../core/platform/crypto/random.ts';
+import { retry } from '../core/platform/time/retry.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
+import type { ListenAddress, Sockets } from '../core/transport/tcp/sockets.ts';
 
 /**
  * Ports are chosen below the ephemeral range, so that an outgoing connection cannot take the port of a

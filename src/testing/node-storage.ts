@@ -1,10 +1,10 @@
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { lockDirectory } from '../platform/disk/directory-lock.ts';
-import { MemoryDisk } from '../platform/disk/memory-disk.ts';
-import { dataDisk } from '../platform/node-platform.ts';
-import type { Disk } from '../platform/ports.ts';
+import { lockDirectory } from '../core/platform/disk/directory-lock.ts';
+import { MemoryDisk } from '../core/platform/disk/memory-disk.ts';
+import { dataDisk } from '../core/platform/node-platform.ts';
+import type { Disk } from '../core/platform/ports.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 
 /** The storage of one node, which persists across restarts. */

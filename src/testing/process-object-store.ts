@@ -1,4 +1,4 @@
-import type { ObjectStore } from '../storage/object-store/object-store.ts';
+import type { ObjectStore } from '../core/storage/object-store/object-store.ts';
 
 /**
  * Binds a store to one `VirtualProcess`. `enter` defers requests and responses while the node is paused, and

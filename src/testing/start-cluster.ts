@@ -1,14 +1,14 @@
-import { silentLogger } from '../client/cluster/rpc.ts';
+import { silentLogger } from '../core/client/cluster/rpc.ts';
 import type { NewTopic } from '../client/index.ts';
-import { asError } from '../platform/as-error.ts';
-import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
-import type { EditionOption } from '../platform/editions.ts';
-import type { Logger } from '../platform/ports.ts';
-import { crc32cJs, setCrc32c } from '../protocol/bytes/crc32c.ts';
-import { setCodecLoader } from '../protocol/codecs/compression.ts';
-import { nodeCodecs } from '../protocol/codecs/native.ts';
-import type { NodeConfig } from '../server/config/config.ts';
-import { nodeConfig } from '../server/config/config-check.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { installNativeCrc32c } from '../core/platform/crypto/crc32c.ts';
+import type { EditionOption } from '../core/platform/editions.ts';
+import type { Logger } from '../core/platform/ports.ts';
+import { crc32cJs, setCrc32c } from '../core/protocol/bytes/crc32c.ts';
+import { setCodecLoader } from '../core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../core/protocol/codecs/native.ts';
+import type { NodeConfig } from '../core/server/config/config.ts';
+import { nodeConfig } from '../core/server/config/config-check.ts';
 import { TestCluster } from './cluster.ts';
 import { ClusterNode } from './cluster-node.ts';
 import type { ClusterOptions } from './cluster-options.ts';
@@ -169,7 +169,7 @@ async function createTopics(cluster: TestCluster, topics: readonly (string | New
 async function loggerOf(logger: ClusterOptions['logger']): Promise<Logger> {
   if (logger === undefined) return silentLogger;
   if (logger !== 'pretty') return logger;
-  const { createLogger, prettyStream } = await import('../platform/logging/logger.ts');
+  const { createLogger, prettyStream } = await import('../core/platform/logging/logger.ts');
   return createLogger({ level: 'info', stream: await prettyStream() });
 }
 

@@ -1,5 +1,5 @@
-import type { Clock, TimeAdvance } from '../platform/ports.ts';
-import { nodeClock } from '../platform/time/clock.ts';
+import type { Clock, TimeAdvance } from '../core/platform/ports.ts';
+import { nodeClock } from '../core/platform/time/clock.ts';
 
 /** The time that `cluster.advanceTime` has skipped. All nodes of a test cluster share one instance. */
 export class SkippedTime implements TimeAdvance {

@@ -1,5 +1,5 @@
-import type { Timer, Timers } from '../platform/ports.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
+import type { Timer, Timers } from '../core/platform/ports.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
 
 interface PendingTimer {
   handle: Timer | undefined;

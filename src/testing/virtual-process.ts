@@ -1,6 +1,6 @@
-import { asError } from '../platform/as-error.ts';
-import { backgroundPbkdf2 } from '../platform/crypto/digests.ts';
-import { nodeRandom } from '../platform/crypto/random.ts';
+import { asError } from '../core/platform/as-error.ts';
+import { backgroundPbkdf2 } from '../core/platform/crypto/digests.ts';
+import { nodeRandom } from '../core/platform/crypto/random.ts';
 import type {
   Acceptor,
   Connection,
@@ -14,12 +14,12 @@ import type {
   OpenOptions,
   Platform,
   TimeAdvance,
-} from '../platform/ports.ts';
-import { threadLoadMeter } from '../platform/process/thread-load.ts';
-import { Slabs } from '../platform/slabs.ts';
-import type { NodeConfig } from '../server/config/config.ts';
-import { createNetworks } from '../server/listeners/networks.ts';
-import type { ObjectStore } from '../storage/object-store/object-store.ts';
+} from '../core/platform/ports.ts';
+import { threadLoadMeter } from '../core/platform/process/thread-load.ts';
+import { Slabs } from '../core/platform/slabs.ts';
+import type { NodeConfig } from '../core/server/config/config.ts';
+import { createNetworks } from '../core/server/listeners/networks.ts';
+import type { ObjectStore } from '../core/storage/object-store/object-store.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
 import { processObjectStore } from './process-object-store.ts';
 import { processClock } from './test-clock.ts';

@@ -1,6 +1,6 @@
-import { nodeClock } from '../platform/time/clock.ts';
-import { sleep } from '../platform/time/retry.ts';
-import { nodeTimers } from '../platform/time/timers.ts';
+import { nodeClock } from '../core/platform/time/clock.ts';
+import { sleep } from '../core/platform/time/retry.ts';
+import { nodeTimers } from '../core/platform/time/timers.ts';
 
 const POLL_MS = 2;
 

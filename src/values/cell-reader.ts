@@ -4,7 +4,7 @@
  * `conform`, which reports why it does not fit.
  */
 
-import { booleanOf } from '../platform/text/booleans.ts';
+import { booleanOf } from '../core/platform/text/booleans.ts';
 import { base64Of } from './base64.ts';
 import {
   type BytesNotation,

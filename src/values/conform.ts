@@ -1,6 +1,6 @@
 /** Converts a value to a declared type. The conversion is exact, or it fails and names the field, the value and the type. */
 
-import { nearest } from '../platform/text/nearest.ts';
+import { nearest } from '../core/platform/text/nearest.ts';
 import { conformScalar, Mismatch } from './conform-scalar.ts';
 import { ValueError } from './errors.ts';
 import { excerpt, parseJson } from './json.ts';

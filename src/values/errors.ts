@@ -1,4 +1,4 @@
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 
 /** A value cannot be converted exactly. The message names the field, the value and the type. */
 export class ValueError extends TypeError {

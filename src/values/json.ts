@@ -1,6 +1,6 @@
 /** Parses and prints values as JSON. The output of `printJson` round-trips through `parseJson` and `conform`. */
 
-import { type JsonDialect, parseLossless } from '../platform/text/json-parser.ts';
+import { type JsonDialect, parseLossless } from '../core/platform/text/json-parser.ts';
 import { base64Of } from './base64.ts';
 import { ValueError } from './errors.ts';
 import { compactInteger, Decimal, NumberLiteral, numberOfText } from './numbers.ts';

@@ -1,7 +1,7 @@
 /** Exact numbers, and conversions that return undefined instead of rounding. */
 
-import { consoleLogger, warnOnce } from '../platform/logging/console-logger.ts';
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { consoleLogger, warnOnce } from '../core/platform/logging/console-logger.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 
 /** A JSON number whose text a JavaScript number does not reproduce, such as `1.0` or `9007199254740993`. */
 export class NumberLiteral {

@@ -1,6 +1,6 @@
 /** Recognizes objects whose contents are not their properties, which a serializer would write as an empty value. */
 
-import { hasOnlyPrivateFields } from '../platform/plain-object.ts';
+import { hasOnlyPrivateFields } from '../core/platform/plain-object.ts';
 import { Decimal } from './numbers.ts';
 import { Interval, TimeValue } from './times.ts';
 

@@ -1,6 +1,6 @@
 /** Converts between the value model and plain JavaScript objects. */
 
-import { hasFallbackToJson } from '../platform/text/json-safe.ts';
+import { hasFallbackToJson } from '../core/platform/text/json-safe.ts';
 import { ValueError } from './errors.ts';
 import { Decimal, NumberLiteral } from './numbers.ts';
 import { whyOpaque, whyOpaqueKeys } from './opaque.ts';

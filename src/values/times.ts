@@ -1,6 +1,6 @@
 /** Dates, times and intervals, and their text in ISO 8601. `Date` has neither the range nor the precision for them. */
 
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 
 /** The resolution of a time or timestamp. */
 export type TimeUnit = 'millis' | 'micros' | 'nanos';

@@ -3,7 +3,7 @@
  * plain JavaScript objects lose digits, the order of keys, the unit of a time and the branch of a union.
  */
 
-import { registerTwin } from '../platform/process/twin-classes.ts';
+import { registerTwin } from '../core/platform/process/twin-classes.ts';
 import type { Decimal, NumberLiteral } from './numbers.ts';
 import type { Interval, TimeValue } from './times.ts';
 

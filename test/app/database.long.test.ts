@@ -5,7 +5,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as z from 'zod';
 import { defineApp, typed } from '../../src/app/index.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { ownMeter } from '../../src/connectors/runtime/endpoint.ts';
 import { SourceError } from '../../src/connectors/sources/errors.ts';

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { defineApp, typed } from '../../src/app/index.ts';
 import { findReplacedRows } from '../../src/app/run/replaced-rows.ts';
-import { string } from '../../src/client/serde.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { rowOf, securedCluster } from './support.ts';
 
 const { signal } = new AbortController();

@@ -3,8 +3,8 @@ import { onTestFinished } from 'vitest';
 import { type ApplyOptions, applyApp } from '../../src/app/apply/apply.ts';
 import { prepareDatabase } from '../../src/app/apply/database.ts';
 import type { AnyApp, App, Declared, Reader, RunningApp } from '../../src/app/index.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import type { Logger } from '../../src/platform/ports.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import type { Logger } from '../../src/core/platform/ports.ts';
 import { startCluster } from '../../src/testing/index.ts';
 
 export async function securedCluster() {

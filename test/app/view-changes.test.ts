@@ -4,7 +4,7 @@ import { planApp } from '../../src/app/apply/apply.ts';
 import { planLines } from '../../src/app/apply/plan-text.ts';
 import { type AnyApp, defineApp, typed } from '../../src/app/index.ts';
 import type { Odradek } from '../../src/client/node.ts';
-import { json, string } from '../../src/client/serde.ts';
+import { json, string } from '../../src/core/client/serde.ts';
 import { digestOf } from '../../src/streams/state/digest.ts';
 import { rowOf, securedCluster, statesOf } from './support.ts';
 

@@ -10,7 +10,7 @@ import { percentile } from '../../chaos/real/pauses.ts';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { LOG_METRICS } from '../../src/storage/log/metrics.ts';
+import { LOG_METRICS } from '../../src/core/storage/log/metrics.ts';
 import { numberSetting } from './settings.ts';
 
 const NODES = 4;

@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { Odradek } from '../../src/client/node.ts';
-import { forEachConcurrently } from '../../src/platform/worker-pool.ts';
+import { forEachConcurrently } from '../../src/core/platform/worker-pool.ts';
 import { S3 } from '../counterparts/s3.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 

@@ -4,17 +4,17 @@
  * Times are the CPU time of this process, including the threads of its garbage collector.
  */
 
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { GroupCoordinator } from '../../src/cluster/coordinator/coordinator.ts';
-import { GROUP_LIMITS } from '../../src/cluster/coordinator/limits.ts';
-import { TransactionCoordinator } from '../../src/cluster/coordinator/transactions/coordinator.ts';
-import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/limits.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { GroupCoordinator } from '../../src/core/cluster/coordinator/coordinator.ts';
+import { GROUP_LIMITS } from '../../src/core/cluster/coordinator/limits.ts';
+import { TransactionCoordinator } from '../../src/core/cluster/coordinator/transactions/coordinator.ts';
+import { TRANSACTION_LIMITS } from '../../src/core/cluster/coordinator/transactions/limits.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PrometheusMeter } from '../../src/core/platform/metrics/prometheus.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import {
   FakeLog,
   FakeTime,

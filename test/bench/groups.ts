@@ -4,21 +4,21 @@
  * client repeatedly changes a config. Last, they send heartbeats without a pause. Each rate follows a warm-up.
  */
 import { readFileSync } from 'node:fs';
-import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { RpcLink } from '../../src/client/cluster/rpc-link.ts';
+import { NodeDirectory } from '../../src/core/client/cluster/node-directory.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { RpcLink } from '../../src/core/client/cluster/rpc-link.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { nodeRandom } from '../../src/platform/crypto/random.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import type { Api } from '../../src/protocol/api.ts';
-import { ERROR_CODE, errorFor } from '../../src/protocol/errors/errors.ts';
-import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
-import { JoinGroup } from '../../src/protocol/messages/join-group.ts';
-import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
-import { SyncGroup } from '../../src/protocol/messages/sync-group.ts';
-import { writeSubscription } from '../../src/protocol/reading/consumer-protocol.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
+import { ERROR_CODE, errorFor } from '../../src/core/protocol/errors/errors.ts';
+import { Heartbeat } from '../../src/core/protocol/messages/heartbeat.ts';
+import { JoinGroup } from '../../src/core/protocol/messages/join-group.ts';
+import { OffsetCommit } from '../../src/core/protocol/messages/offset-commit.ts';
+import { SyncGroup } from '../../src/core/protocol/messages/sync-group.ts';
+import { writeSubscription } from '../../src/core/protocol/reading/consumer-protocol.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { PROCESS_METRICS } from '../../src/platform/metrics/process-metrics.ts';
-import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { LOG_METRICS } from '../../src/storage/log/metrics.ts';
-import { REPLICATION_METRICS } from '../../src/storage/replication/metrics.ts';
-import { RpcMetrics } from '../../src/transport/rpc/rpc-metrics.ts';
+import { PROCESS_METRICS } from '../../src/core/platform/metrics/process-metrics.ts';
+import { PrometheusMeter } from '../../src/core/platform/metrics/prometheus.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { LOG_METRICS } from '../../src/core/storage/log/metrics.ts';
+import { REPLICATION_METRICS } from '../../src/core/storage/replication/metrics.ts';
+import { RpcMetrics } from '../../src/core/transport/rpc/rpc-metrics.ts';
 
 export interface RecordingFigures {
   /** The CPU time spent recording the metrics of one produce request. */

@@ -1,5 +1,5 @@
 import type { Odradek } from '../../src/client/node.ts';
-import type { Serde } from '../../src/client/serde.ts';
+import type { Serde } from '../../src/core/client/serde.ts';
 
 const TOPIC = 'produced';
 const TURNS = 100;

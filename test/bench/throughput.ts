@@ -4,9 +4,9 @@
  * the same batches. Other Node.js clients then run too, if they can be installed; one requires `node24`.
  */
 import { Odradek } from '../../src/client/node.ts';
-import { verifyBatch } from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+import { verifyBatch } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import { compareClients } from './clients/compare-clients.ts';
 import { numberSetting } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';

@@ -3,18 +3,18 @@
  * records. The values are JSON, in batches of 16 KiB (the default of Java's producer) and 256 KiB.
  */
 
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCompressor,
   setCodecLoader,
-} from '../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
-import { checkRecords } from '../../src/storage/log/writing/record-checks.ts';
+} from '../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { DEFAULT_LOG_CONFIG } from '../../src/core/storage/log/log-config.ts';
+import { checkRecords } from '../../src/core/storage/log/writing/record-checks.ts';
 import { jsonValue } from './json-value.ts';
 
 const GB = 1e9;

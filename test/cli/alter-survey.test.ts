@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { surveyChange, type TopicChange } from '../../src/cli/alter/survey.ts';
 import { validateChange } from '../../src/cli/alter/validate.ts';
-import { SINK_COMMIT } from '../../src/client/sink-commits.ts';
+import { SINK_COMMIT } from '../../src/core/client/sink-commits.ts';
 import { count, json, type StreamsApp } from '../../src/streams/index.ts';
 import { setUp } from '../streams/runtime/support.ts';
 

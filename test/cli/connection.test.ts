@@ -5,7 +5,7 @@ import { createServer } from 'node:tls';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connectionProblem, withConnection } from '../../src/cli/connection.ts';
 import { Odradek, type OdradekOptions } from '../../src/client/node.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { hasOpenssl, testCertificate } from '../transport/support/certificates.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';

@@ -9,8 +9,8 @@ import { completeWords } from '../../src/cli/completion/complete.ts';
 import type { BytesRecord } from '../../src/cli/consume/consume-records.ts';
 import { parseFormat } from '../../src/cli/consume/record-format.ts';
 import { run } from '../../src/cli/run.ts';
-import { LogOutput } from '../../src/platform/logging/log-output.ts';
-import { createLogger, prettyStream } from '../../src/platform/logging/logger.ts';
+import { LogOutput } from '../../src/core/platform/logging/log-output.ts';
+import { createLogger, prettyStream } from '../../src/core/platform/logging/logger.ts';
 import { SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { walkSegment } from '../../src/cli/dump/segment-walk.ts';
-import type { LogFiles } from '../../src/storage/log/files/log-files.ts';
+import type { LogFiles } from '../../src/core/storage/log/files/log-files.ts';
 import { batch } from '../storage/log/support.ts';
 import { runBin } from './support/bin.ts';
 

@@ -13,8 +13,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
-import { encodeEpochs } from '../../src/storage/log/checkpoints/checkpoint-format.ts';
-import { readIndexTrailer, SegmentIndex } from '../../src/storage/log/segments/segment-index.ts';
+import { encodeEpochs } from '../../src/core/storage/log/checkpoints/checkpoint-format.ts';
+import { readIndexTrailer, SegmentIndex } from '../../src/core/storage/log/segments/segment-index.ts';
 import { type Ended, runBin } from './support/bin.ts';
 
 // Dumps the files of a running node, and then deliberately corrupted copies of its data directory.

@@ -2,8 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { JsonLines } from '../../src/cli/dump/json-lines.ts';
 import { MetadataDump } from '../../src/cli/dump/metadata-dump.ts';
 import { readRaftDirectory } from '../../src/cli/dump/raft-directory.ts';
-import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
-import { encodeFrame } from '../../src/cluster/raft/wal-format.ts';
+import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
+import { encodeFrame } from '../../src/core/cluster/raft/wal-format.ts';
 import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { MemoryDisk } from '../cluster/raft/support/memory-disk.ts';
 

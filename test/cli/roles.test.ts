@@ -10,7 +10,7 @@ import {
   recordOf,
 } from '../../src/client/admin/roles.ts';
 import { UnrecoverableError } from '../../src/client/node.ts';
-import { queueTopicConfigs } from '../../src/client/queue/names.ts';
+import { queueTopicConfigs } from '../../src/queues/client/names.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { runBin } from './support/bin.ts';
 

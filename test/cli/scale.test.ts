@@ -1,6 +1,6 @@
 /** The steps of `cluster scale` and `cluster remove`. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { readPlacement } from '../../src/client/admin/rebalance/placement.ts';
+import { readPlacement } from '../../src/core/client/admin/rebalance/placement.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { addNodes } from '../testing/added-nodes.ts';
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { STEADY_LIMITS } from '../server/support/steady-cluster.ts';
 import { runBin } from './support/bin.ts';
 

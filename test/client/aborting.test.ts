@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Admin } from '../../src/client/admin/admin.ts';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const setUp = () => {

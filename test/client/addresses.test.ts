@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
+import { NodeDirectory } from '../../src/core/client/cluster/node-directory.ts';
 import { Odradek } from '../../src/client/node.ts';
 
 test.each([

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { Producer } from '../../src/client/producer/producer.ts';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import type { ProduceWork } from '../../src/core/client/producer/sender-types.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 describe('a batch that is too large for its topic (KIP-126)', () => {

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { type ConsumerOptions, string } from '../../src/client/index.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { simulated } from './support/simulated.ts';
 
 type Options = Omit<ConsumerOptions, 'key' | 'value'>;

@@ -10,9 +10,9 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
-import { readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
-import { packArrays } from '../../src/protocol/encoding/msgpack-packer.browser.ts';
-import { ERRORS, KafkaError } from '../../src/protocol/errors/errors.ts';
+import { readMsgpack } from '../../src/core/protocol/encoding/msgpack.ts';
+import { packArrays } from '../../src/core/protocol/encoding/msgpack-packer.browser.ts';
+import { ERRORS, KafkaError } from '../../src/core/protocol/errors/errors.ts';
 
 /** The size budgets of the minified, gzipped browser clients, excluding codecs. */
 const GZIP_BYTES_MAX = { 'odradek.js': 120_000, 'live.js': 47_000 };

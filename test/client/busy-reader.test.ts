@@ -1,7 +1,7 @@
 /** Tests that processing records synchronously does not starve heartbeats, commits and fetches. */
 
 import { expect, test } from 'vitest';
-import type { Consumer } from '../../src/client/consumer/consumer.ts';
+import type { Consumer } from '../../src/core/client/consumer/consumer.ts';
 import { append, setUp } from './support/consuming.ts';
 
 const RECORDS = 20_000;

@@ -1,10 +1,10 @@
 /** `client.close()`, called from outside as on SIGTERM, while a handler still needs the client. */
 
 import { expect, test } from 'vitest';
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/consumer/run/runner.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/core/client/consumer/run/runner.ts';
 import { type Consumer, string } from '../../src/client/index.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/engine.ts';
 import { simulated } from './support/simulated.ts';
 
 type Handle = (value: string | null) => Promise<unknown>;

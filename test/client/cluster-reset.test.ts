@@ -6,8 +6,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { ClusterNode } from '../../chaos/cluster/sim-cluster.ts';
 import { type Producer, string } from '../../src/client/index.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
-import { makeDirectory } from '../../src/storage/log/files/file-helpers.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
+import { makeDirectory } from '../../src/core/storage/log/files/file-helpers.ts';
 import { simulated } from './support/simulated.ts';
 
 const send = (producer: Producer, ...values: string[]) =>

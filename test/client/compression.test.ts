@@ -1,17 +1,17 @@
 import { beforeAll, describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { CompressionRatio } from '../../src/client/producer/accumulator.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
-import { string } from '../../src/client/serde.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import { CompressionRatio } from '../../src/core/client/producer/accumulator.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
+import { string } from '../../src/core/client/serde.ts';
 import {
   COMPRESSION,
   DECOMPRESSED_BYTES_MAX,
   loadCompressor,
   setCodecLoader,
-} from '../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+} from '../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const setUp = (seed: string | number = 1, partitions = 3) => {

@@ -1,17 +1,17 @@
 /** The connection layer. `parts/table.test.ts` runs every part of the client on it. */
 
 import '../../src/client/admin/operations.ts';
-import '../../src/client/queue/engine.ts';
-import '../../src/client/security.ts';
+import '../../src/queues/client/engine.ts';
+import '../../src/core/client/security.ts';
 import { describe, expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
-import { NodeDirectory } from '../../src/client/cluster/node-directory.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { NodeDirectory } from '../../src/core/client/cluster/node-directory.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { type ClientOptions, OdradekClient } from '../../src/client/index.ts';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import type { Dialer } from '../../src/platform/ports.ts';
-import { Metadata, NO_TOPICS } from '../../src/protocol/messages/metadata.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import type { Dialer } from '../../src/core/platform/ports.ts';
+import { Metadata, NO_TOPICS } from '../../src/core/protocol/messages/metadata.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { simulated } from './support/simulated.ts';
 
 /** A cluster with a topic that has a partition on each node, and an application whose hosts can be redirected. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { LogTruncationError } from '../../src/client/errors.ts';
-import { json, type Serde, string } from '../../src/client/serde.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import { LogTruncationError } from '../../src/core/client/errors.ts';
+import { json, type Serde, string } from '../../src/core/client/serde.ts';
 import { append, appendAt, P0, setUp } from './support/consuming.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import { FakeLog } from './support/fake-log.ts';

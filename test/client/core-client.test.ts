@@ -3,13 +3,13 @@
 import { expect, test, vi } from 'vitest';
 // The admin client loads this on demand, which virtual time does not wait for.
 import '../../src/client/admin/operations.ts';
-import { ClientContext } from '../../src/client/client-context.ts';
-import { CoreClient } from '../../src/client/core-client.ts';
-import { createCoreClient } from '../../src/client/core-node.ts';
+import { ClientContext } from '../../src/core/client/client-context.ts';
+import { CoreClient } from '../../src/core/client/core-client.ts';
+import { createCoreClient } from '../../src/core/client/core-node.ts';
 import { Admin, Odradek } from '../../src/client/node.ts';
-import { ERROR_CHARS_MAX } from '../../src/client/queue/workers/error-report.ts';
-import { string } from '../../src/client/serde.ts';
-import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../src/protocol/messages/share-acknowledge.ts';
+import { ERROR_CHARS_MAX } from '../../src/core/client/error-report.ts';
+import { string } from '../../src/core/client/serde.ts';
+import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../src/queues/protocol/messages/share-acknowledge.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { simulated } from './support/simulated.ts';
 

@@ -1,9 +1,9 @@
 /** Tests that the cause of a delayed record appears in the `waiting` event, the log and the timeout error. */
 
 import { describe, expect, test, vi } from 'vitest';
-import type { ClientEvents } from '../../src/client/client-events.ts';
-import type { ProducerOptions } from '../../src/client/producer/options.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
+import type { ClientEvents } from '../../src/core/client/client-events.ts';
+import type { ProducerOptions } from '../../src/core/client/producer/options.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { Fault } from './support/fake-link.ts';
 

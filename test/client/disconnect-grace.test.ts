@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { ConsumerLimits } from '../../src/client/index.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { simulated } from './support/simulated.ts';
 
 async function start(limits: Partial<ConsumerLimits>, config: Partial<NodeConfigInput> = {}) {

@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
-import { ClientError, DeliveryError, LogTruncationError, OffsetResetError } from '../../src/client/errors.ts';
-import { SendManyError } from '../../src/client/producer/delivery.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { ClientError, DeliveryError, LogTruncationError, OffsetResetError } from '../../src/core/client/errors.ts';
+import { SendManyError } from '../../src/core/client/producer/delivery.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 
 const cause = new KafkaError('NOT_ENOUGH_REPLICAS');
 const at = { topic: 't', partition: 0, maybeWritten: false, retriable: true, cause };

@@ -2,10 +2,10 @@
 
 import { describe, expect, test } from 'vitest';
 import { Admin } from '../../src/client/admin/admin.ts';
-import type { ClientEvents } from '../../src/client/client-events.ts';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { Histogram } from '../../src/client/metrics.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
+import type { ClientEvents } from '../../src/core/client/client-events.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import { Histogram } from '../../src/core/client/metrics.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const setUp = () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Admin } from '../../src/client/admin/admin.ts';
-import { sendFitted } from '../../src/client/fitted-send.ts';
-import { type ErrorName, KafkaError } from '../../src/protocol/errors/errors.ts';
+import { sendFitted } from '../../src/core/client/fitted-send.ts';
+import { type ErrorName, KafkaError } from '../../src/core/protocol/errors/errors.ts';
 
 /** Returns the limits with which a record is sent, if its first send and the lookup of the limit fail. */
 async function limitsAfter(sendError: ErrorName, lookupError: ErrorName): Promise<number[]> {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { Admin } from '../../src/client/admin/admin.ts';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { consumerSettings } from '../../src/client/consumer/options.ts';
-import { string } from '../../src/client/serde.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import { consumerSettings } from '../../src/core/client/consumer/options.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { append, P0, setUp } from './support/consuming.ts';
 
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => String(from + i));

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
 import { runs } from '../runs.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { Fault } from './support/fake-link.ts';

@@ -4,9 +4,9 @@
  */
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { NodeLinks } from '../../src/client/cluster/node-links.ts';
+import { NodeLinks } from '../../src/core/client/cluster/node-links.ts';
 import { string } from '../../src/client/index.ts';
-import { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import { range, simulatedQueue } from './queue/simulated-queue.ts';
 
 afterEach(() => void vi.restoreAllMocks());

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { stringifyExact } from '../../src/client/exact-json.ts';
-import { held } from '../../src/client/producer/held-value.ts';
-import { recordName, withRecordName } from '../../src/platform/record-names.ts';
-import { jsonSafe } from '../../src/platform/text/json-safe.ts';
+import { stringifyExact } from '../../src/core/client/exact-json.ts';
+import { held } from '../../src/core/client/producer/held-value.ts';
+import { recordName, withRecordName } from '../../src/core/platform/record-names.ts';
+import { jsonSafe } from '../../src/core/platform/text/json-safe.ts';
 
 class Money {
   #cents = 5;

@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../src/client/admin/operations.ts';
-import '../../src/client/admin/queues/queues.ts';
+import '../../src/queues/client/admin/queues.ts';
 import { string } from '../../src/client/index.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/engine.ts';
 import { simulated } from './support/simulated.ts';
 
 const AT = { topic: 't', partition: 0 };

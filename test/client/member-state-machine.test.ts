@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { MemberStateMachine } from '../../src/client/consumer/member-state-machine.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { MemberStateMachine } from '../../src/core/client/consumer/member-state-machine.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ';
 const SESSION_TIMEOUT_MS = 6_000;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { MetadataCache } from '../../src/client/cluster/metadata-cache.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import type { MetadataResponse } from '../../src/protocol/messages/metadata.ts';
+import { MetadataCache } from '../../src/core/client/cluster/metadata-cache.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import type { MetadataResponse } from '../../src/core/protocol/messages/metadata.ts';
 
 /**
  * Builds the Metadata response for topic `t` from a broker that has applied the metadata log up to

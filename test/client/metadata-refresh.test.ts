@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Producer } from '../../src/client/producer/producer.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { FakeLog } from './support/fake-log.ts';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { murmur2, partitionOfKey } from '../../src/protocol/keys/murmur2.ts';
+import { murmur2, partitionOfKey } from '../../src/core/protocol/keys/murmur2.ts';
 
 interface Golden {
   readonly partitionCounts: readonly number[];

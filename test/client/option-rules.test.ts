@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { OdradekLive } from '../../src/client/live/node.ts';
-import { check, checkedLater, integer, object, oneOf } from '../../src/client/option-rules.ts';
-import { checkOptions } from '../../src/client/queue/adding/job-options.ts';
+import { check, checkedLater, integer, object, oneOf } from '../../src/core/client/option-rules.ts';
+import { checkOptions } from '../../src/queues/client/adding/job-options.ts';
 import { tumbling } from '../../src/streams/dsl/options.ts';
 import { settingsOf } from '../../src/streams/runtime/options.ts';
 

@@ -1,8 +1,8 @@
 /** A page that is hidden or left commits its finished records, and one that is left gives up what it holds. */
 
-import '../../src/client/consumer/run/runner.ts';
+import '../../src/core/client/consumer/run/runner.ts';
 import { describe, expect, test } from 'vitest';
-import { string } from '../../src/client/serde.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { IN, NEVER, range, scene, sorted } from './consumer/scene.ts';
 import { never, simulatedQueue } from './queue/simulated-queue.ts';
 

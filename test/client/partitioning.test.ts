@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { roundRobin } from '../../src/client/producer/partitioning.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
+import { roundRobin } from '../../src/core/client/producer/partitioning.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const setUp = (partitions = 3) => {

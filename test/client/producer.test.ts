@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ClientError, DeliveryError } from '../../src/client/errors.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
-import type { RecordMetadata } from '../../src/client/producer/record.ts';
-import { json } from '../../src/client/serde.ts';
+import { ClientError, DeliveryError } from '../../src/core/client/errors.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
+import type { RecordMetadata } from '../../src/core/client/producer/record.ts';
+import { json } from '../../src/core/client/serde.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { Fault } from './support/fake-link.ts';
 import type { FakeLog } from './support/fake-log.ts';

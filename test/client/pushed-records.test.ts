@@ -1,7 +1,7 @@
 /** A `for await` loop skips most of its steps while only pushed records arrive. Anything else must still reach it. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Fetcher } from '../../src/client/consumer/fetcher.ts';
-import { string } from '../../src/client/serde.ts';
+import { Fetcher } from '../../src/core/client/consumer/fetcher.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { simulated } from './support/simulated.ts';
 
 const topic = 'events';

@@ -1,9 +1,9 @@
 /** Tests consumers whose topic is deleted and recreated under the same name. */
 
 import { describe, expect, test } from 'vitest';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import type { ConsumerOptions } from '../../src/client/consumer/options.ts';
-import { string } from '../../src/client/serde.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import type { ConsumerOptions } from '../../src/core/client/consumer/options.ts';
+import { string } from '../../src/core/client/serde.ts';
 import { append, P0, setUp } from './support/consuming.ts';
 import { FakeLog } from './support/fake-log.ts';
 

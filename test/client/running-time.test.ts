@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { LoopClock, RunningTime } from '../../src/client/running-time.ts';
+import { LoopClock, RunningTime } from '../../src/core/client/running-time.ts';
 
 function twoClients() {
   const world = new SimWorld({ seed: 1 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 
 test('a batch that follows a slow one is not retried in a tight loop', () => {
   const core = new SenderCore({

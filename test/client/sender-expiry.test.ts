@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { ERROR_CODE, type ErrorName } from '../../src/protocol/errors/errors.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import type { ProduceWork } from '../../src/core/client/producer/sender-types.ts';
+import { ERROR_CODE, type ErrorName } from '../../src/core/protocol/errors/errors.ts';
 
 const DELIVERY_TIMEOUT_MS = 1_000;
 const leaders = { leaderOf: () => 1, whyNone: () => new Error('it has one') };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 
 const ACK = { errorCode: ERROR_CODE.NONE, baseOffset: 0, logAppendTimeMs: -1 };
 /** Node 0 leads the even partitions, and node 1 the odd ones. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { ProducerBatch } from '../../src/client/producer/accumulator.ts';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import type { ProducerBatch } from '../../src/core/client/producer/accumulator.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import type { ProduceWork } from '../../src/core/client/producer/sender-types.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 
 test('a cluster reset does not resend a batch behind a later one that was acknowledged', () => {
   const core = new SenderCore({

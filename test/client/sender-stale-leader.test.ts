@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import type { ProduceWork } from '../../src/core/client/producer/sender-types.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 
 const ERROR_RESPONSE = { errorMessage: null, baseOffset: -1, logAppendTimeMs: -1 };
 

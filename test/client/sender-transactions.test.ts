@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { SenderCore } from '../../src/client/producer/sender.ts';
-import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/records/record-batch.ts';
+import { SenderCore } from '../../src/core/client/producer/sender.ts';
+import type { ProduceWork } from '../../src/core/client/producer/sender-types.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { ATTRIBUTE, readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
 
 const leaders = { leaderOf: () => 1, whyNone: () => new Error('it has one') };
 const delivery = { delivered: () => {}, failed: () => {} };

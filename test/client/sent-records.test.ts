@@ -4,14 +4,14 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import type { ProducerOptions } from '../../src/client/producer/options.ts';
-import { Producer } from '../../src/client/producer/producer.ts';
-import type { HeadersInput } from '../../src/client/producer/record.ts';
-import { bufferReusingVariants } from '../../src/client/serde.ts';
-import { setCodecLoader } from '../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import type { ProducerOptions } from '../../src/core/client/producer/options.ts';
+import { Producer } from '../../src/core/client/producer/producer.ts';
+import type { HeadersInput } from '../../src/core/client/producer/record.ts';
+import { bufferReusingVariants } from '../../src/core/client/serde.ts';
+import { setCodecLoader } from '../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

@@ -1,7 +1,7 @@
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import type { JsonOptions } from '../../src/client/json-options.ts';
-import { forClient, json, string, text } from '../../src/client/serde.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import type { JsonOptions } from '../../src/core/client/json-options.ts';
+import { forClient, json, string, text } from '../../src/core/client/serde.ts';
 
 describe('text', () => {
   test('decodes the bytes of a record', () => {

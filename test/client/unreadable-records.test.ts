@@ -2,9 +2,9 @@
 
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { Consumer } from '../../src/client/consumer/consumer.ts';
-import type { ConsumerOptions } from '../../src/client/consumer/options.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { Consumer } from '../../src/core/client/consumer/consumer.ts';
+import type { ConsumerOptions } from '../../src/core/client/consumer/options.ts';
 import {
   BatchLimitError,
   DeserializationError,
@@ -12,11 +12,11 @@ import {
   json,
   text,
 } from '../../src/client/index.ts';
-import { crc32c } from '../../src/protocol/bytes/crc32c.ts';
-import { COMPRESSION, setCodecLoader } from '../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
+import { crc32c } from '../../src/core/protocol/bytes/crc32c.ts';
+import { COMPRESSION, setCodecLoader } from '../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
 import { append, P0, setUp } from './support/consuming.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

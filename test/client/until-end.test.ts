@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Consumer } from '../../src/client/consumer/consumer.ts';
+import type { Consumer } from '../../src/core/client/consumer/consumer.ts';
 import { append, setUp } from './support/consuming.ts';
 
 /** Reads up to the end, and calls `onRecord` at each record. */

@@ -13,8 +13,8 @@ import {
   string,
 } from '../../src/client/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
 
 async function setUp() {
   const world = new SimWorld({ seed: 1 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { DescribeLogDirs } from '../../src/protocol/messages/describe-log-dirs.ts';
+import { DescribeLogDirs } from '../../src/core/protocol/messages/describe-log-dirs.ts';
 import { simulated } from './support/simulated.ts';
 
 test('a client that has reached the wrong node says so, and reconnects as soon as DNS is right', async () => {

@@ -1,6 +1,6 @@
 /** Clients that cache their coordinator keep working when its node shuts down gracefully and stays down. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
 import { metadataOf } from '../server/support/kafka-listener.ts';
 import { KafkaPeer } from '../server/support/kafka-peer.ts';
 import { pythonWith } from './client-packages.ts';

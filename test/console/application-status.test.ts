@@ -7,7 +7,7 @@ import type { SourceStatus } from '../../src/connectors/runtime/status.ts';
 import { nodesOf } from '../../src/console/applications/nodes.ts';
 import { observe } from '../../src/console/applications/observe.ts';
 import type { Observed } from '../../src/console/applications/status.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import { appOf, NIGHTLY, queue, SHOP, topic, view } from '../app/apply/models.ts';
 import { STALE, statusOf } from '../connectors/runtime/support.ts';
 

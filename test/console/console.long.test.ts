@@ -7,7 +7,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { withSql } from '../../src/connectors/sources/postgres/table-problems.ts';
-import { packageVersion } from '../../src/platform/process/package.ts';
+import { packageVersion } from '../../src/core/platform/process/package.ts';
 import { avro, protobuf, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ReplicaLogs } from '../../src/client/admin/health/partition-health.ts';
+import { ReplicaLogs } from '../../src/core/client/admin/health/partition-health.ts';
 import { moveRows, type Sample, totalOf, withSample } from '../../src/console/moves/move-rows.ts';
 
 const MOVE = { topic: 'a', partition: 0, replicas: [1, 2, 3], addingReplicas: [3], removingReplicas: [1] };

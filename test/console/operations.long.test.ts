@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { MemoryDisk } from '../../src/platform/disk/memory-disk.ts';
+import { MemoryDisk } from '../../src/core/platform/disk/memory-disk.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { addNodes } from '../testing/added-nodes.ts';

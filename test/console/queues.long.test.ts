@@ -5,7 +5,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Odradek, type Queue, UnrecoverableError } from '../../src/client/node.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { accessibilityViolationsOf } from './accessibility.ts';

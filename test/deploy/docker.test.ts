@@ -3,7 +3,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
 import {
   composeServices,
   environmentIn,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
 import { readConfigFile, root } from './support.ts';
 
 const page = readFileSync(join(root, 'docs/operations/install.md'), 'utf8');

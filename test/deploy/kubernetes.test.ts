@@ -7,7 +7,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { z } from 'zod';
 import { parseConfig } from '../../src/connectors/runtime/config-file.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
 import { blocksOf, Workstation } from './secure-page.ts';
 import { hasTool, imageEnvironment, lint, plant, readConfigFile, root } from './support.ts';
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CLIENT_REFERENCE, writeClientReference } from '../../docs/generate/client-reference.ts';
 import { pagesIn } from '../../docs/generate/markdown.ts';
 import { Admin } from '../../src/client/admin/admin.ts';
-import { CoreAdmin } from '../../src/client/admin/core-admin.ts';
+import { CoreAdmin } from '../../src/core/client/admin/core-admin.ts';
 
 const fresh = mkdtempSync(join(tmpdir(), 'odradek-reference-'));
 const read = (directory: string, page: string) => readFileSync(join(directory, page), 'utf8');

@@ -1,7 +1,7 @@
 /** Each default of the client, with the edition and without one. */
 
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
 import { describe, expect, test } from 'vitest';
 import { type ConsumerOptions, json, string } from '../../src/client/index.ts';
 import { OdradekLive } from '../../src/client/live/node.ts';

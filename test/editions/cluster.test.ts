@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeConfig } from '../../src/server/config/config-check.ts';
+import { nodeConfig } from '../../src/core/server/config/config-check.ts';
 import { simulated } from '../client/support/simulated.ts';
 
 const MIN_ISR = 'min.insync.replicas';

@@ -1,12 +1,12 @@
 /** Edition 2027 is frozen. Do not update these values: a new default requires a new edition. */
 
 import { expect, test } from 'vitest';
-import { withEdition } from '../../src/platform/editions.ts';
-import { auditModeOf } from '../../src/server/config/config.ts';
-import { nodeConfig } from '../../src/server/config/config-check.ts';
-import { memoryBudget } from '../../src/server/config/memory-budget.ts';
-import { isolatedSessionMsOf, userRulesOf } from '../../src/server/config/security-settings.ts';
-import { erasureOf } from '../../src/server/partitions/erasure.ts';
+import { withEdition } from '../../src/core/platform/editions.ts';
+import { auditModeOf } from '../../src/core/server/config/config.ts';
+import { nodeConfig } from '../../src/core/server/config/config-check.ts';
+import { memoryBudget } from '../../src/core/server/config/memory-budget.ts';
+import { isolatedSessionMsOf, userRulesOf } from '../../src/core/server/config/security-settings.ts';
+import { erasureOf } from '../../src/core/server/partitions/erasure.ts';
 
 type Part = Parameters<typeof withEdition>[1];
 

@@ -2,7 +2,7 @@
 
 import { EventPattern } from '@nestjs/microservices';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { preview, type SinkConfig } from '../../src/connectors/sinks/index.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { sink } from '../../src/connectors/sinks/index.ts';
 import { source } from '../../src/connectors/sources/index.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Zstd } from '@hpcc-js/wasm-zstd';
 import { expect, onTestFinished, test } from 'vitest';
-import { packageVersion } from '../../src/platform/process/package.ts';
+import { packageVersion } from '../../src/core/platform/process/package.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { root, run } from './support.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { assert, InvariantError } from '../../src/platform/assert.ts';
+import { assert, InvariantError } from '../../src/core/platform/assert.ts';
 
 test('a failed assertion names the invariant and its values', () => {
   assert(true, 'nothing is thrown');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { browserClock, browserRandom, browserTimers } from '../../src/platform/browser.ts';
+import { browserClock, browserRandom, browserTimers } from '../../src/core/platform/browser.ts';
 
 test('soon() callbacks run asynchronously and in order, and a cleared timer never runs', async () => {
   const seen: string[] = [];

@@ -6,7 +6,7 @@ test('a semi-space grows to 8 MiB, but no further', () => {
     const { stdout } = runScript(`
       import { setImmediate } from 'node:timers/promises';
       import { getHeapSpaceStatistics } from 'node:v8';
-      import { limitYoungGeneration } from './src/platform/process/v8-flags.ts';
+      import { limitYoungGeneration } from './src/core/platform/process/v8-flags.ts';
       ${call};
       const survivors = [];
       const sizes = [];
@@ -26,7 +26,7 @@ test('a semi-space grows to 8 MiB, but no further', () => {
 test('from Node.js 22 on, only a long start grows the young generation', () => {
   const { stdout } = runScript(`
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { startWithSmallHeap } from './src/platform/process/v8-flags.ts';
+    import { startWithSmallHeap } from './src/core/platform/process/v8-flags.ts';
     let expire;
     globalThis.setTimeout = (callback) => ({ unref: () => (expire = callback) });
     const survivors = [];

@@ -1,6 +1,6 @@
 import { transformSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { portableFingerprintOf } from '../../src/platform/process/fingerprint.ts';
+import { portableFingerprintOf } from '../../src/core/platform/process/fingerprint.ts';
 
 /** Compiles a query as tsx does, which wraps each named function in a helper. */
 function fingerprintWith(rate: number) {

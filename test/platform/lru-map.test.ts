@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { LruMap } from '../../src/platform/lru-map.ts';
+import { LruMap } from '../../src/core/platform/lru-map.ts';
 
 function start(weightMax: number) {
   const evicted: string[] = [];

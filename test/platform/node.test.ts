@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { installNativeCrc32c, installNativeCrc32cLater } from '../../src/platform/crypto/crc32c.ts';
-import { nodeRandom } from '../../src/platform/crypto/random.ts';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { type Crc32c, crc32cJs } from '../../src/protocol/bytes/crc32c.ts';
+import { installNativeCrc32c, installNativeCrc32cLater } from '../../src/core/platform/crypto/crc32c.ts';
+import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { type Crc32c, crc32cJs } from '../../src/core/protocol/bytes/crc32c.ts';
 import { runScript } from './support/run-script.ts';
 
 describe('the Node.js ports', () => {
@@ -38,7 +38,7 @@ describe('the Node.js ports', () => {
 
   test('an overdue timer fires without the warning of Node.js about a negative delay', () => {
     const result = runScript(`
-      const { nodeTimers } = await import('./src/platform/time/timers.ts');
+      const { nodeTimers } = await import('./src/core/platform/time/timers.ts');
       nodeTimers.set(-5, () => console.log('fired'));`);
     expect(result).toMatchObject({ stdout: 'fired\n', stderr: '' });
   });
@@ -71,7 +71,7 @@ describe('the Node.js ports', () => {
 
   test('pretty output has all fields on one line', () => {
     const { stdout } = runScript(`
-      const { createLogger, prettyStream } = await import('./src/platform/logging/logger.ts');
+      const { createLogger, prettyStream } = await import('./src/core/platform/logging/logger.ts');
       const logger = createLogger({ level: 'info', fields: { nodeId: 1 }, stream: await prettyStream() });
       logger.info({ isr: [1, 2], error: new Error('why') }, 'Changed an ISR');`);
     expect(stdout).toMatch(/^\[.+\] INFO: Changed an ISR \{"nodeId":1,"isr":\[1,2\],"error":"why"\}\n$/);
@@ -79,8 +79,8 @@ describe('the Node.js ports', () => {
 
   test('a crash logs its cause and exits immediately', () => {
     const { status, stdout } = runScript(`
-      const { createLogger } = await import('./src/platform/logging/logger.ts');
-      const { nodeCrash } = await import('./src/platform/process/crash.ts');
+      const { createLogger } = await import('./src/core/platform/logging/logger.ts');
+      const { nodeCrash } = await import('./src/core/platform/process/crash.ts');
       process.on('beforeExit', () => console.log('graceful'));
       nodeCrash(createLogger({ level: 'info' }))(new Error('the log ends before it starts'));`);
     expect(status).toBe(134);

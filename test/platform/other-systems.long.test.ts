@@ -78,8 +78,8 @@ describe.skipIf(!canSimulate).each(SYSTEMS)('on %s (needs flock)', (system) => {
     simulate(system);
     const { stdout, stderr } = runScript(`
       import { mkdirSync, readdirSync } from 'node:fs';
-      import { lockDirectory } from './src/platform/disk/directory-lock.ts';
-      import { LmdbTables } from './src/platform/disk/lmdb-tables.ts';
+      import { lockDirectory } from './src/core/platform/disk/directory-lock.ts';
+      import { LmdbTables } from './src/core/platform/disk/lmdb-tables.ts';
       const dir = ${JSON.stringify(dir)};
       // The native addon has to be the one for Linux.
       Object.defineProperty(process, 'platform', { value: 'linux' });
@@ -187,8 +187,8 @@ describe.skipIf(!canSimulate)('on win32 (needs flock)', () => {
   test('a crash during a disk call has the crash status', () => {
     simulate('win32');
     const { status } = runScript(`
-      import { exitImmediately } from './src/platform/process/crash.ts';
-      import { beginCall } from './src/platform/disk/disk-calls.ts';
+      import { exitImmediately } from './src/core/platform/process/crash.ts';
+      import { beginCall } from './src/core/platform/disk/disk-calls.ts';
       beginCall('a file');
       exitImmediately(134);`);
     expect(status).toBe(134);

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { checkPeer, isSupportedPeer, PEER_RANGES } from '../../src/platform/process/peers.ts';
+import { checkPeer, isSupportedPeer, PEER_RANGES } from '../../src/core/platform/process/peers.ts';
 
 test('npm accepts any version of a peer, and each has a check at run time', () => {
   const { peerDependencies } = JSON.parse(

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { PrefixTree } from '../../src/platform/text/prefix-tree.ts';
+import { PrefixTree } from '../../src/core/platform/text/prefix-tree.ts';
 
 function matches<Value>(tree: PrefixTree<Value>, key: string): Value[] {
   const found: Value[] = [];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Slabs } from '../../src/platform/slabs.ts';
+import { Slabs } from '../../src/core/platform/slabs.ts';
 
 const MIB = 2 ** 20;
 

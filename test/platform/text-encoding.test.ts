@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type TextEncoding, textOf, utf8Of } from '../../src/platform/text/text-encoding.ts';
+import { type TextEncoding, textOf, utf8Of } from '../../src/core/platform/text/text-encoding.ts';
 
 const utf16be = (text: string) => Buffer.from(text, 'utf16le').swap16();
 

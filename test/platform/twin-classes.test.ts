@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { registerTwin } from '../../src/platform/process/twin-classes.ts';
+import { registerTwin } from '../../src/core/platform/process/twin-classes.ts';
 
 /** Defines the classes again, as another copy of the package would. */
 function loadCopy(id: string) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { sleep } from '../../src/platform/time/retry.ts';
-import { forEachConcurrently } from '../../src/platform/worker-pool.ts';
+import { sleep } from '../../src/core/platform/time/retry.ts';
+import { forEachConcurrently } from '../../src/core/platform/worker-pool.ts';
 import { FakeTime } from '../cluster/coordinator/support/fakes.ts';
 
 test('an item starts as soon as a worker is free', async () => {

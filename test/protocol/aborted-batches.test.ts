@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AbortedBatches } from '../../src/protocol/reading/aborted-batches.ts';
-import { readBatchHeader, stampBatch } from '../../src/protocol/records/record-batch.ts';
-import { encodeMarker } from '../../src/protocol/records/transaction-marker.ts';
+import { AbortedBatches } from '../../src/core/protocol/reading/aborted-batches.ts';
+import { readBatchHeader, stampBatch } from '../../src/core/protocol/records/record-batch.ts';
+import { encodeMarker } from '../../src/core/protocol/records/transaction-marker.ts';
 import { batch } from '../storage/log/support.ts';
 
 const steps = fc.array(

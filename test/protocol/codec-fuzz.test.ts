@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { AnyApi } from '../../src/protocol/api.ts';
+import type { AnyApi } from '../../src/core/protocol/api.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -10,9 +10,9 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/encoding/codec.ts';
-import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
+} from '../../src/core/protocol/encoding/codec.ts';
+import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/core/protocol/encoding/msgpack.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
 import { runs } from '../runs.ts';
 import { anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type AnyApi, api } from '../../src/protocol/api.ts';
+import { type AnyApi, api } from '../../src/core/protocol/api.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -8,10 +8,10 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/encoding/codec.ts';
-import { packArrays, readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../src/protocol/records/record-batch.ts';
+} from '../../src/core/protocol/encoding/codec.ts';
+import { packArrays, readMsgpack } from '../../src/core/protocol/encoding/msgpack.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../src/core/protocol/records/record-batch.ts';
 import {
   array,
   bool,
@@ -23,7 +23,7 @@ import {
   string,
   struct,
   uuid,
-} from '../../src/protocol/schema.ts';
+} from '../../src/core/protocol/schema.ts';
 import { anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 import { batchOf } from './support/records.ts';

@@ -5,13 +5,13 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { COMPRESSION, type CompressionId, setCodec } from '../../src/protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { RecordBatchError } from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { COMPRESSION, type CompressionId, setCodec } from '../../src/core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../../src/core/protocol/codecs/javascript.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { RecordBatchError } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import { runs } from '../runs.ts';
 
 const BYTES_MAX = 300_000;

@@ -3,20 +3,20 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { nativeZstd } from '../../src/platform/native-codecs.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { nativeZstd } from '../../src/core/platform/native-codecs.ts';
 import {
   COMPRESSION,
   type Codec,
   type CompressionName,
   loadCodec,
   setCodec,
-} from '../../src/protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { ATTRIBUTE, verifyBatch } from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+} from '../../src/core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../../src/core/protocol/codecs/javascript.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { ATTRIBUTE, verifyBatch } from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import { runs } from '../runs.ts';
 
 const golden: {

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
 import {
   readSubscription,
   topicsInSubscription,
   writeSubscription,
-} from '../../src/protocol/reading/consumer-protocol.ts';
+} from '../../src/core/protocol/reading/consumer-protocol.ts';
 
 const ownedPartitions = [{ topic: 'b', partitions: [1] }];
 const SUBSCRIPTION = { topics: ['a'], userData: null, ownedPartitions, generationId: 5, rackId: 'r' };

@@ -1,7 +1,7 @@
 import { crc32c as native } from '@node-rs/crc32';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
-import { crc32c, crc32cJs, setCrc32c } from '../../src/protocol/bytes/crc32c.ts';
+import { crc32c, crc32cJs, setCrc32c } from '../../src/core/protocol/bytes/crc32c.ts';
 
 afterEach(() => setCrc32c(crc32cJs));
 

@@ -7,9 +7,9 @@ import {
   errorDefinition,
   errorFor,
   KafkaError,
-} from '../../src/protocol/errors/errors.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
-import { RecordBatchError } from '../../src/protocol/errors/record-batch-error.ts';
+} from '../../src/core/protocol/errors/errors.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
+import { RecordBatchError } from '../../src/core/protocol/errors/record-batch-error.ts';
 
 const kafka: { errors: [code: number, name: string, retriable: boolean][] } = JSON.parse(
   readFileSync(new URL('golden/errors.json', import.meta.url), 'utf8'),

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { failureAdvice } from '../../src/protocol/recovery/failure-advice.ts';
+import { failureAdvice } from '../../src/core/protocol/recovery/failure-advice.ts';
 import {
   failureImpacts,
   impactTexts,
   type NodeState,
   type PartitionState,
   type Redundancy,
-} from '../../src/protocol/recovery/failure-impact.ts';
+} from '../../src/core/protocol/recovery/failure-impact.ts';
 
 const topic = (name: string, isr: number[], minIsr = 1, queue?: string) => ({
   name,

@@ -5,16 +5,16 @@ import record from 'kafkajs/src/protocol/recordBatch/record/v0/index.js';
 import { RecordBatch } from 'kafkajs/src/protocol/recordBatch/v0/index.js';
 import Long from 'kafkajs/src/utils/long.js';
 import { expect, test } from 'vitest';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import {
   ATTRIBUTE,
   readBatchHeader,
   splitBatches,
   stampBatch,
   verifyBatch,
-} from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder, type RecordInput } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 
 interface Case {
   readonly name: string;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type AnyApi, api } from '../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
+import { type AnyApi, api } from '../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -9,21 +9,21 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/encoding/codec.ts';
+} from '../../src/core/protocol/encoding/codec.ts';
 import {
   decodeKafkaRequestBody,
   decodeKafkaRequestHeader,
   decodeKafkaResponse,
   encodeKafkaRequest,
   encodeKafkaResponse,
-} from '../../src/protocol/encoding/kafka-codec.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
-import { AlterClientQuotas } from '../../src/protocol/messages/alter-client-quotas.ts';
-import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { Produce, type ProduceRequest } from '../../src/protocol/messages/produce.ts';
-import { array, bytes, int8, int32, string, struct } from '../../src/protocol/schema.ts';
+} from '../../src/core/protocol/encoding/kafka-codec.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
+import { AlterClientQuotas } from '../../src/core/protocol/messages/alter-client-quotas.ts';
+import { ApiVersions } from '../../src/core/protocol/messages/api-versions.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { Produce, type ProduceRequest } from '../../src/core/protocol/messages/produce.ts';
+import { array, bytes, int8, int32, string, struct } from '../../src/core/protocol/schema.ts';
 import { runs } from '../runs.ts';
 import { anyDraft, anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

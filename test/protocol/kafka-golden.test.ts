@@ -5,15 +5,15 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { AnyApi } from '../../src/protocol/api.ts';
+import type { AnyApi } from '../../src/core/protocol/api.ts';
 import {
   decodeKafkaRequestBody,
   decodeKafkaRequestHeader,
   decodeKafkaResponse,
   encodeKafkaRequest,
   encodeKafkaResponse,
-} from '../../src/protocol/encoding/kafka-codec.ts';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
+} from '../../src/core/protocol/encoding/kafka-codec.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
 import { runs } from '../runs.ts';
 import { join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';

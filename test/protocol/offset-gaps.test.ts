@@ -6,7 +6,7 @@ import {
   pastGaps,
   resumeOffsetAfter,
   shifted,
-} from '../../src/protocol/recovery/offset-gaps.ts';
+} from '../../src/core/protocol/recovery/offset-gaps.ts';
 
 test('a gap grows with the time that was lost, within bounds', () => {
   expect(resumeOffsetAfter(0, -5_000)).toBe(1e9);

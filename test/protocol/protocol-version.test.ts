@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { api } from '../../src/protocol/api.ts';
+import { api } from '../../src/core/protocol/api.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -8,10 +8,10 @@ import {
   decodeResponseHeader,
   encodeRequest,
   encodeResponse,
-} from '../../src/protocol/encoding/codec.ts';
-import { readMsgpack } from '../../src/protocol/encoding/msgpack.ts';
-import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { array, bytes, int32, type Schema, string, struct } from '../../src/protocol/schema.ts';
+} from '../../src/core/protocol/encoding/codec.ts';
+import { readMsgpack } from '../../src/core/protocol/encoding/msgpack.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
+import { array, bytes, int32, type Schema, string, struct } from '../../src/core/protocol/schema.ts';
 import { declaredApis } from './support/declared-apis.ts';
 
 const Grown = api({

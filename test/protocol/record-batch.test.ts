@@ -9,9 +9,9 @@ import {
   stampBatch,
   stampProducer,
   verifyBatch,
-} from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords, type RecordData } from '../../src/protocol/records/record-decoder.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder, type RecordInput } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords, type RecordData } from '../../src/core/protocol/records/record-decoder.ts';
 import { batchOf, records } from './support/records.ts';
 
 /** Returns the expected decoder output for these records in a batch at `baseOffset`. */

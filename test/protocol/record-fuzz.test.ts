@@ -4,10 +4,10 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readInt32, writeInt32 } from '../../src/protocol/bytes/bytes.ts';
-import { crc32c } from '../../src/protocol/bytes/crc32c.ts';
-import { COMPRESSION, setCodec } from '../../src/protocol/codecs/compression.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
+import { readInt32, writeInt32 } from '../../src/core/protocol/bytes/bytes.ts';
+import { crc32c } from '../../src/core/protocol/bytes/crc32c.ts';
+import { COMPRESSION, setCodec } from '../../src/core/protocol/codecs/compression.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -16,9 +16,9 @@ import {
   readBatchHeader,
   splitBatches,
   verifyBatch,
-} from '../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords, iterateRecords } from '../../src/protocol/records/record-decoder.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords, iterateRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 import { batchOf, records } from './support/records.ts';
 

@@ -2,14 +2,14 @@
 
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
-import { compileKafka } from '../../src/protocol/encoding/kafka-compiler.ts';
-import { KafkaReader } from '../../src/protocol/encoding/kafka-reader.ts';
-import { KafkaWriter } from '../../src/protocol/encoding/kafka-writer.ts';
-import { messageBytes } from '../../src/protocol/encoding/message-bytes.ts';
-import { PartsReader } from '../../src/protocol/encoding/message-parts.ts';
-import { compile } from '../../src/protocol/encoding/schema-compiler.ts';
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import type { Schema } from '../../src/protocol/schema.ts';
+import { compileKafka } from '../../src/core/protocol/encoding/kafka-compiler.ts';
+import { KafkaReader } from '../../src/core/protocol/encoding/kafka-reader.ts';
+import { KafkaWriter } from '../../src/core/protocol/encoding/kafka-writer.ts';
+import { messageBytes } from '../../src/core/protocol/encoding/message-bytes.ts';
+import { PartsReader } from '../../src/core/protocol/encoding/message-parts.ts';
+import { compile } from '../../src/core/protocol/encoding/schema-compiler.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
+import type { Schema } from '../../src/core/protocol/schema.ts';
 import { anyDraft } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 

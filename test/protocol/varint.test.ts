@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readUtf8, utf8Bytes, writeUtf8 } from '../../src/protocol/bytes/utf8.ts';
+import { readUtf8, utf8Bytes, writeUtf8 } from '../../src/core/protocol/bytes/utf8.ts';
 import {
   VarintReader,
   varintBytes,
   varlongBytes,
   writeVarint,
   writeVarlong,
-} from '../../src/protocol/bytes/varint.ts';
+} from '../../src/core/protocol/bytes/varint.ts';
 
 /** A slow but simple reference implementation that uses BigInt. */
 function reference(value: number): number[] {

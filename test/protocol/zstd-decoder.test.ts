@@ -5,8 +5,8 @@
 import { Zstd } from '@hpcc-js/wasm-zstd';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { zstdCodec } from '../../src/protocol/codecs/zstd.ts';
-import { RecordBatchError } from '../../src/protocol/records/record-batch.ts';
+import { zstdCodec } from '../../src/core/protocol/codecs/zstd.ts';
+import { RecordBatchError } from '../../src/core/protocol/records/record-batch.ts';
 
 const MIB = 2 ** 20;
 const reference = await Zstd.load();

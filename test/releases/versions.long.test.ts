@@ -2,7 +2,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
-import { packageVersion } from '../../src/platform/process/package.ts';
+import { packageVersion } from '../../src/core/platform/process/package.ts';
 import { runBin } from '../cli/support/bin.ts';
 import { start } from '../matrix/events/commands.ts';
 import { scratchDirectory } from '../scratch.ts';

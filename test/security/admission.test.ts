@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest';
-import type { Rule } from '../../src/protocol/access/access.ts';
-import type { AnyApi } from '../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { rejectionFor } from '../../src/protocol/errors/rejection.ts';
-import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
-import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
-import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
+import type { Rule } from '../../src/core/protocol/access/access.ts';
+import type { AnyApi } from '../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { rejectionFor } from '../../src/core/protocol/errors/rejection.ts';
+import { DeleteTopics } from '../../src/core/protocol/messages/delete-topics.ts';
+import { FindCoordinator } from '../../src/core/protocol/messages/find-coordinator.ts';
+import { InitProducerId } from '../../src/core/protocol/messages/init-producer-id.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { OffsetFetch } from '../../src/core/protocol/messages/offset-fetch.ts';
 import {
   type Authorizer,
   admit,
   type Fields,
   withoutHidden,
   withRejected,
-} from '../../src/security/admission.ts';
+} from '../../src/core/security/admission.ts';
 
 const MINE = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const THEIRS = 'AgICAgICAgICAgICAgICAg';

@@ -2,16 +2,16 @@
 
 import { SignJWT } from 'jose';
 import { expect, onTestFinished, test } from 'vitest';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
-import { createBackup } from '../../src/connectors/backup/create.ts';
-import { planRestore, runRestore } from '../../src/connectors/backup/restore/restore.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
-import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';
-import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../src/security/principal.ts';
-import { unmatchedReason } from '../../src/security/unmatched-acls.ts';
-import { configSchema } from '../../src/server/config/config.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import { encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
+import { createBackup } from '../../src/backups/runner/create.ts';
+import { planRestore, runRestore } from '../../src/backups/runner/restore/restore.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { ConsumerGroupHeartbeat } from '../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { CreateAcls } from '../../src/core/protocol/messages/create-acls.ts';
+import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../src/core/security/principal.ts';
+import { unmatchedReason } from '../../src/core/security/unmatched-acls.ts';
+import { configSchema } from '../../src/core/server/config/config.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { http, oauthBearer, originOf, tokenOf } from '../server/http/support.ts';
 import { RawClient } from '../server/support/end-users.ts';

@@ -6,9 +6,9 @@ import {
   type KeyPattern,
   keyPatternProblem,
   parseKeyPattern,
-} from '../../src/cluster/metadata/key-pattern.ts';
-import { hasKeys, type KeyScope, keyMatcher, scopeOf as scopeWith } from '../../src/security/key-scope.ts';
-import { ANONYMOUS, type Principal } from '../../src/security/principal.ts';
+} from '../../src/core/cluster/metadata/key-pattern.ts';
+import { hasKeys, type KeyScope, keyMatcher, scopeOf as scopeWith } from '../../src/core/security/key-scope.ts';
+import { ANONYMOUS, type Principal } from '../../src/core/security/principal.ts';
 
 const RULES = { hasStructuredClaims: true, keysPerPatternMax: 4 };
 const scopeOf = (principal: Principal, granted: KeyPattern[], related = granted, rules = RULES) =>

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mappingOf } from '../../src/security/mapping-rules.ts';
+import { mappingOf } from '../../src/core/security/mapping-rules.ts';
 
 const SUBJECT = 'CN=Alice,OU=ServiceUsers,O=Example';
 

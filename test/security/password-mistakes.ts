@@ -6,7 +6,7 @@ import { parseConfig } from '../../src/connectors/runtime/config-file.ts';
 import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../src/connectors/sinks/settings.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
 
 /** Either half of a password counts as a leak. */
 const LEAK = /qzx|wvj|8675309/i;

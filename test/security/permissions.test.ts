@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import type { AclImage } from '../../src/cluster/metadata/acls.ts';
-import { canonicalAddress } from '../../src/platform/text/address.ts';
+import type { AclImage } from '../../src/core/cluster/metadata/acls.ts';
+import { canonicalAddress } from '../../src/core/platform/text/address.ts';
 import {
   OPERATION,
   type Operation,
   PATTERN,
   PERMISSION,
   RESOURCE,
-} from '../../src/protocol/access/access.ts';
-import { Permissions, type Sender } from '../../src/security/permissions.ts';
+} from '../../src/core/protocol/access/access.ts';
+import { Permissions, type Sender } from '../../src/core/security/permissions.ts';
 
 const alice: Sender = { principal: { type: 'User', name: 'alice' }, host: '10.0.0.1' };
 

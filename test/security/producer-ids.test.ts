@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
 import {
   END_USER_IDS_START,
   endUserProducerId,
   OWNED_IDS_START,
-} from '../../src/protocol/records/producer-id-ranges.ts';
-import { ownedProducerId, ownsProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
+} from '../../src/core/protocol/records/producer-id-ranges.ts';
+import { ownedProducerId, ownsProducerId, storedProducerId } from '../../src/core/security/producer-ids.ts';
 
 test('an owned id is a safe integer in its range, for any serial number', () => {
   fc.assert(

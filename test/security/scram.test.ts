@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { backgroundPbkdf2, nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { nodeRandom } from '../../src/platform/crypto/random.ts';
-import { javascriptDigests } from '../../src/platform/crypto/sha256.ts';
+import { backgroundPbkdf2, nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
+import { javascriptDigests } from '../../src/core/platform/crypto/sha256.ts';
 import {
   bytesOf,
   fromBase64,
@@ -10,14 +10,14 @@ import {
   scramCredential,
   textOf,
   toBase64,
-} from '../../src/protocol/access/scram.ts';
+} from '../../src/core/protocol/access/scram.ts';
 import {
   type Authenticated,
   type Exchange,
   plainExchange,
   scramExchange,
-} from '../../src/security/mechanisms.ts';
-import { type Login, ScramClient } from '../../src/security/scram-client.ts';
+} from '../../src/core/security/mechanisms.ts';
+import { type Login, ScramClient } from '../../src/core/security/scram-client.ts';
 
 const crypto = { digests: nodeDigests, random: nodeRandom };
 

@@ -5,13 +5,13 @@ import {
   copySessionEnd,
   correctSessionEnds,
   endSessions,
-} from '../../src/cluster/controller/access/session-ends.ts';
-import { Draft } from '../../src/cluster/controller/draft.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { sessionEndKey } from '../../src/cluster/metadata/session-end-keys.ts';
+} from '../../src/core/cluster/controller/access/session-ends.ts';
+import { Draft } from '../../src/core/cluster/controller/draft.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import { sessionEndKey } from '../../src/core/cluster/metadata/session-end-keys.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { endOf, lastEndSequence } from '../../src/security/credentials.ts';
-import { DEFAULT_ISSUER, type Principal } from '../../src/security/principal.ts';
+import { endOf, lastEndSequence } from '../../src/core/security/credentials.ts';
+import { DEFAULT_ISSUER, type Principal } from '../../src/core/security/principal.ts';
 
 const NOW_MS = Date.UTC(2027, 0);
 const AHEAD_MS = Date.UTC(2028, 0);

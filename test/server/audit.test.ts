@@ -1,12 +1,12 @@
 /** Tests the access of a user with few permissions, and the resulting audit log. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Odradek } from '../../src/client/node.ts';
-import { AddPartitionsToTxn } from '../../src/protocol/messages/add-partitions-to-txn.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { DescribeGroups } from '../../src/protocol/messages/describe-groups.ts';
-import { DescribeTransactions } from '../../src/protocol/messages/describe-transactions.ts';
-import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
+import { AddPartitionsToTxn } from '../../src/core/protocol/messages/add-partitions-to-txn.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { DescribeGroups } from '../../src/core/protocol/messages/describe-groups.ts';
+import { DescribeTransactions } from '../../src/core/protocol/messages/describe-transactions.ts';
+import { InitProducerId } from '../../src/core/protocol/messages/init-producer-id.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { batch } from '../storage/log/support.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';

@@ -1,15 +1,15 @@
 /** Tests the authentication of users and nodes. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
-import { Vote } from '../../src/protocol/messages/vote.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { SaslAuthenticate } from '../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../src/core/protocol/messages/sasl-handshake.ts';
+import { Vote } from '../../src/core/protocol/messages/vote.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { errorName, metadataOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 import { owner, security } from './support/owner.ts';

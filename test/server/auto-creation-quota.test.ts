@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 
 test('the partitions of auto-created topics count against the mutation quota', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 
 async function started(overrides: Partial<NodeConfigInput> = {}) {
   const world = new SimWorld({ seed: 1 });

@@ -2,13 +2,13 @@
 
 import { expect, test } from 'vitest';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { COMPARED_SETTINGS } from '../../src/server/config/compared-settings.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
-import { nodeConfig } from '../../src/server/config/config-check.ts';
-import { configKey, configKeys } from '../../src/server/config/config-keys.ts';
-import { issuersOf } from '../../src/server/config/oauth-config.ts';
-import { authorizationOptions } from '../../src/server/config/security-settings.ts';
-import { AgreedSettings } from '../../src/server/membership/agreed-settings.ts';
+import { COMPARED_SETTINGS } from '../../src/core/server/config/compared-settings.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
+import { nodeConfig } from '../../src/core/server/config/config-check.ts';
+import { configKey, configKeys } from '../../src/core/server/config/config-keys.ts';
+import { issuersOf } from '../../src/core/server/config/oauth-config.ts';
+import { authorizationOptions } from '../../src/core/server/config/security-settings.ts';
+import { AgreedSettings } from '../../src/core/server/membership/agreed-settings.ts';
 
 const under = (sections: string, keys: string): string[] =>
   sections.split(' ').flatMap((section) => keys.split(/\s+/).map((key) => section + key));

@@ -1,9 +1,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: config files use this syntax
 import { expect, test } from 'vitest';
 import { parseConfig } from '../../src/connectors/runtime/config-file.ts';
-import type { DirectoryKind } from '../../src/server/config/config-placeholders.ts';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
-import { writtenConfig } from '../../src/server/config/written-config.ts';
+import type { DirectoryKind } from '../../src/core/server/config/config-placeholders.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
+import { writtenConfig } from '../../src/core/server/config/written-config.ts';
 
 const SECRET = 'a secret: #of [at] least ${16}';
 const WITH_SECRET = 'security:\n  clusterSecret: ${CLUSTER_SECRET}';

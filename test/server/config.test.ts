@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { ConfigError, nodeConfig } from '../../src/server/config/config-check.ts';
-import { configKeys } from '../../src/server/config/config-keys.ts';
-import { type ConfigSources, resolveConfig } from '../../src/server/config/config-sources.ts';
-import { withUnit } from '../../src/server/config/config-values.ts';
-import { writtenConfig } from '../../src/server/config/written-config.ts';
+import { ConfigError, nodeConfig } from '../../src/core/server/config/config-check.ts';
+import { configKeys } from '../../src/core/server/config/config-keys.ts';
+import { type ConfigSources, resolveConfig } from '../../src/core/server/config/config-sources.ts';
+import { withUnit } from '../../src/core/server/config/config-values.ts';
+import { writtenConfig } from '../../src/core/server/config/written-config.ts';
 
 const minimal = { nodeId: 1, dataDir: 'd', voters: ['1@127.0.0.1:7001'] };
 const file = (text: string) => ({ name: 'n.yaml', text });

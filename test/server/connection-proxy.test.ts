@@ -1,8 +1,8 @@
 /** Tests that a proxying node relays messages with bounded buffering. */
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import type { Connection, ConnectionHandlers } from '../../src/platform/ports.ts';
-import { ConnectionProxy } from '../../src/server/listeners/connection-proxy.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import type { Connection, ConnectionHandlers } from '../../src/core/platform/ports.ts';
+import { ConnectionProxy } from '../../src/core/server/listeners/connection-proxy.ts';
 
 class FakeConnection implements Connection {
   readonly remote = '10.0.0.1:5';

@@ -1,23 +1,23 @@
 /** Console sessions, as their clients see them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../src/client/node.ts';
-import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { nodeRandom } from '../../src/platform/crypto/random.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { scramCredential, toBase64 } from '../../src/protocol/access/scram.ts';
-import type { Api } from '../../src/protocol/api.ts';
+import { encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { scramCredential, toBase64 } from '../../src/core/protocol/access/scram.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
-} from '../../src/protocol/messages/console-sessions.ts';
-import { Authenticator } from '../../src/server/apis/auth/authenticator.ts';
-import { ConsoleSessions, SESSIONS_PER_MINUTE_MAX } from '../../src/server/apis/auth/console-sessions.ts';
-import { senderOf } from '../../src/server/apis/auth/http-access.ts';
+} from '../../src/core/protocol/messages/console-sessions.ts';
+import { Authenticator } from '../../src/core/server/apis/auth/authenticator.ts';
+import { ConsoleSessions, SESSIONS_PER_MINUTE_MAX } from '../../src/core/server/apis/auth/console-sessions.ts';
+import { senderOf } from '../../src/core/server/apis/auth/http-access.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { oauthBearer, originOf, tokenOf } from './http/support.ts';
 import { owner, security } from './support/owner.ts';

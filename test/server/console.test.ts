@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import { consoleRoutes } from '../../src/server/listeners/console.ts';
-import { HttpRouter } from '../../src/transport/http/http-router.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import { consoleRoutes } from '../../src/node/console-files.ts';
+import { HttpRouter } from '../../src/core/transport/http/http-router.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-console-'));
 writeFileSync(join(dir, 'index.html'), '<title>Odradek</title>');

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import type { Platform } from '../../src/platform/ports.ts';
-import { locate } from '../../src/server/membership/relocation.ts';
-import { makeDirectory } from '../../src/storage/log/files/file-helpers.ts';
+import type { Platform } from '../../src/core/platform/ports.ts';
+import { locate } from '../../src/core/server/membership/relocation.ts';
+import { makeDirectory } from '../../src/core/storage/log/files/file-helpers.ts';
 
 const PRODUCTION = [1, 2, 3, 4];
 /** The copy of node N runs on machine `DRILL + N`. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { DiskHealth } from '../../src/server/health/disk-health.ts';
+import { DiskHealth } from '../../src/core/server/health/disk-health.ts';
 
 function setUp() {
   const world = new SimWorld({ seed: 1 });

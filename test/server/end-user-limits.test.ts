@@ -1,11 +1,11 @@
 /** What a stranger with a token, or without one, can make a node hold and log over WebSocket and Kafka's protocol. */
 import { expect, onTestFinished, test } from 'vitest';
-import { packArrays } from '../../src/protocol/encoding/msgpack.ts';
-import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
-import { DescribeAcls } from '../../src/protocol/messages/describe-acls.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { packArrays } from '../../src/core/protocol/encoding/msgpack.ts';
+import { ApiVersions } from '../../src/core/protocol/messages/api-versions.ts';
+import { DescribeAcls } from '../../src/core/protocol/messages/describe-acls.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { kafkaLogin, NOTES, RawClient, startForEndUsers, tokenOf } from './support/end-users.ts';
 import { metadataOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

@@ -1,13 +1,13 @@
 /** With `erasureDeadlineMs` and otherwise default settings, deleted data leaves every file. */
 
 import { expect, test, vi } from 'vitest';
-import { remoteLogIn } from '../../src/cluster/metadata/sections/remote-logs.ts';
-import { COMPRESSION, loadCompressor, setCodec } from '../../src/protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../../src/protocol/codecs/javascript.ts';
-import { erasureOf } from '../../src/server/partitions/erasure.ts';
-import { ObjectStoreError } from '../../src/storage/object-store/object-store.ts';
-import { RemoteLog } from '../../src/storage/tiering/remote-log.ts';
-import { Sweeper } from '../../src/storage/tiering/sweeper.ts';
+import { remoteLogIn } from '../../src/core/cluster/metadata/sections/remote-logs.ts';
+import { COMPRESSION, loadCompressor, setCodec } from '../../src/core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../../src/core/protocol/codecs/javascript.ts';
+import { erasureOf } from '../../src/core/server/partitions/erasure.ts';
+import { ObjectStoreError } from '../../src/core/storage/object-store/object-store.ts';
+import { RemoteLog } from '../../src/core/storage/tiering/remote-log.ts';
+import { Sweeper } from '../../src/core/storage/tiering/sweeper.ts';
 import { AT, DEADLINE_MS, started } from './erasure-support.ts';
 
 /** The rest belongs to the layers above the log, and to a standby. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 
 test('heartbeats get through while many forwarded requests wait for a slow quorum', async () => {
   const world = new SimWorld({ seed: 1 });

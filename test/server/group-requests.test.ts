@@ -1,22 +1,22 @@
 /** Group requests of Kafka clients on a real listener, in cases that no client library produces on demand. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import type { Api } from '../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/encoding/kafka-codec.ts';
-import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
-import { ConsumerGroupDescribe } from '../../src/protocol/messages/consumer-group-describe.ts';
-import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
-import { Heartbeat } from '../../src/protocol/messages/heartbeat.ts';
-import { JoinGroup } from '../../src/protocol/messages/join-group.ts';
-import { LeaveGroup } from '../../src/protocol/messages/leave-group.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
-import { OffsetDelete } from '../../src/protocol/messages/offset-delete.ts';
-import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
-import { TxnOffsetCommit } from '../../src/protocol/messages/txn-offset-commit.ts';
-import { WriteTxnMarkers } from '../../src/protocol/messages/write-txn-markers.ts';
-import { writeSubscription } from '../../src/protocol/reading/consumer-protocol.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/core/protocol/encoding/kafka-codec.ts';
+import { AlterShareGroupOffsets } from '../../src/queues/protocol/messages/alter-share-group-offsets.ts';
+import { ConsumerGroupDescribe } from '../../src/core/protocol/messages/consumer-group-describe.ts';
+import { ConsumerGroupHeartbeat } from '../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { Heartbeat } from '../../src/core/protocol/messages/heartbeat.ts';
+import { JoinGroup } from '../../src/core/protocol/messages/join-group.ts';
+import { LeaveGroup } from '../../src/core/protocol/messages/leave-group.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { OffsetCommit } from '../../src/core/protocol/messages/offset-commit.ts';
+import { OffsetDelete } from '../../src/core/protocol/messages/offset-delete.ts';
+import { OffsetFetch } from '../../src/core/protocol/messages/offset-fetch.ts';
+import { TxnOffsetCommit } from '../../src/core/protocol/messages/txn-offset-commit.ts';
+import { WriteTxnMarkers } from '../../src/core/protocol/messages/write-txn-markers.ts';
+import { writeSubscription } from '../../src/core/protocol/reading/consumer-protocol.ts';
 import { errorName, kafkaListener } from './support/kafka-listener.ts';
 import type { KafkaPeer } from './support/kafka-peer.ts';
 

@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string, type TransactionalProducer } from '../../src/client/index.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import { batch } from '../storage/log/support.ts';
 
 const TOPIC = 'payments';

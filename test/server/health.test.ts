@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { healthRoutes } from '../../src/server/health/routes.ts';
-import { HttpRouter } from '../../src/transport/http/http-router.ts';
+import { healthRoutes } from '../../src/core/server/health/routes.ts';
+import { HttpRouter } from '../../src/core/transport/http/http-router.ts';
 
 test('a node is in sync once it is ready and all of its replicas are in sync', async () => {
   const ask = (url: string, waitingFor: string | undefined, isr: number[]) => {

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import type { Disk, Random } from '../../src/platform/ports.ts';
+import type { Disk, Random } from '../../src/core/platform/ports.ts';
 import {
   type Identity,
   IdentityError,
   loadIdentity,
   makeDataDirectory,
   saveIdentity,
-} from '../../src/server/membership/identity.ts';
+} from '../../src/core/server/membership/identity.ts';
 
 async function openDirectory(disk: Disk, random: Random, dir: string, nodeId: number): Promise<Identity> {
   await makeDataDirectory(disk, dir);

@@ -2,12 +2,12 @@
 
 import { expect, test } from 'vitest';
 import '../../src/client/admin/operations.ts';
-import '../../src/client/security.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
+import '../../src/core/client/security.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { DescribeUserScramCredentials } from '../../src/core/protocol/messages/describe-user-scram-credentials.ts';
 import { registryErrors } from '../../src/schemas/registry/errors.ts';
 import { SchemasTopic } from '../../src/schemas/registry/schemas-topic.ts';
-import { cursorText } from '../../src/server/http/cursor.ts';
+import { cursorText } from '../../src/http/cursor.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { simulated } from '../client/support/simulated.ts';
 import { originOf } from './http/support.ts';

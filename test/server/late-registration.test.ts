@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { BrokerRegistration } from '../../src/protocol/messages/broker-registration.ts';
+import { BrokerRegistration } from '../../src/core/protocol/messages/broker-registration.ts';
 
 test('a broker that re-registers does not report an unclean shutdown again', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import type { Logger } from '../../src/platform/ports.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RecordBatchBuilder } from '../../src/protocol/records/record-batch-builder.ts';
+import type { Logger } from '../../src/core/platform/ports.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { ConsumerGroupHeartbeat } from '../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { STEADY_LIMITS } from './support/steady-cluster.ts';
 
 interface Line {

@@ -1,11 +1,11 @@
 /** A control character has one byte in a request and six in a log line, and an administrative change is logged twice. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { AnyApi } from '../../src/protocol/api.ts';
-import { encodeKafkaRequest } from '../../src/protocol/encoding/kafka-codec.ts';
-import { AlterClientQuotas } from '../../src/protocol/messages/alter-client-quotas.ts';
-import { AlterUserScramCredentials } from '../../src/protocol/messages/alter-user-scram-credentials.ts';
-import { CreateAcls } from '../../src/protocol/messages/create-acls.ts';
-import { IncrementalAlterConfigs } from '../../src/protocol/messages/incremental-alter-configs.ts';
+import type { AnyApi } from '../../src/core/protocol/api.ts';
+import { encodeKafkaRequest } from '../../src/core/protocol/encoding/kafka-codec.ts';
+import { AlterClientQuotas } from '../../src/core/protocol/messages/alter-client-quotas.ts';
+import { AlterUserScramCredentials } from '../../src/core/protocol/messages/alter-user-scram-credentials.ts';
+import { CreateAcls } from '../../src/core/protocol/messages/create-acls.ts';
+import { IncrementalAlterConfigs } from '../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

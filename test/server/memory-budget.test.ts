@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { nodeMemory } from '../../src/platform/process/memory.ts';
-import { resolveConfig } from '../../src/server/config/config-sources.ts';
-import { memoryBudget, warnOfLowMemory } from '../../src/server/config/memory-budget.ts';
+import { nodeMemory } from '../../src/core/platform/process/memory.ts';
+import { resolveConfig } from '../../src/core/server/config/config-sources.ts';
+import { memoryBudget, warnOfLowMemory } from '../../src/core/server/config/memory-budget.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const MIB = 2 ** 20;

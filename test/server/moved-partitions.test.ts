@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { COPIES_MAX } from '../../src/storage/replication/copy-throttle.ts';
+import { COPIES_MAX } from '../../src/core/storage/replication/copy-throttle.ts';
 
 async function cluster(seed: number, size = 3, fetchBytesMax = 8 * 2 ** 20) {
   const world = new SimWorld({ seed });

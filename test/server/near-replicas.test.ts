@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string } from '../../src/client/index.ts';
-import type { ReplicaManager } from '../../src/storage/replication/replica-manager.ts';
+import type { ReplicaManager } from '../../src/core/storage/replication/replica-manager.ts';
 
 async function cluster() {
   const world = new SimWorld({ seed: 1 });

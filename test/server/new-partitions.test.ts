@@ -2,14 +2,14 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { CreatePartitions } from '../../src/protocol/messages/create-partitions.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { DescribeQuorum } from '../../src/protocol/messages/describe-quorum.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { ListOffsets } from '../../src/protocol/messages/list-offsets.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { CreatePartitions } from '../../src/core/protocol/messages/create-partitions.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { DescribeQuorum } from '../../src/core/protocol/messages/describe-quorum.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { ListOffsets } from '../../src/core/protocol/messages/list-offsets.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { batch, errorName, fetchOf } from './support/kafka-listener.ts';
 
 /** Node 4 leads the new partitions. It receives metadata 40 ms late, and takes 20 ms to sync. */

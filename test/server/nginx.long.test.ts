@@ -7,7 +7,7 @@ import { get, type RequestOptions } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { Odradek } from '../../src/client/node.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
 import { hasOpenssl, testCertificate } from '../transport/support/certificates.ts';
 import { RawClient, startForEndUsers, tokenOf } from './support/end-users.ts';
 import { metadataOf } from './support/kafka-listener.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkOldVoters, type VoterProbe } from '../../src/server/quorum-recovery/old-voters.ts';
+import { checkOldVoters, type VoterProbe } from '../../src/core/server/quorum-recovery/old-voters.ts';
 
 /** Checks the voters 2, 3 and so on, as seen from voter 1. */
 const checking =

@@ -1,13 +1,13 @@
 /** Tests clients that can reach only one node, which proxies their connections to the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Odradek } from '../../src/client/node.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { ProxyConnection } from '../../src/protocol/messages/proxy-connection.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { ProxyConnection } from '../../src/core/protocol/messages/proxy-connection.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { owner, security } from './support/owner.ts';
 import { untilApplied } from './support/steady-cluster.ts';
 

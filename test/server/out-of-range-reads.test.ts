@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
-import { errorDefinition } from '../../src/protocol/errors/errors.ts';
-import { FROM } from '../../src/protocol/messages/subscribe.ts';
+import { errorDefinition } from '../../src/core/protocol/errors/errors.ts';
+import { FROM } from '../../src/core/protocol/messages/subscribe.ts';
 import { fetchRequest } from '../storage/replication/support/sim-cluster.ts';
 import { simulated, TOPIC } from './subscriptions/support.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type AddressSources, PeerAddresses } from '../../src/server/peers/peer-addresses.ts';
+import { type AddressSources, PeerAddresses } from '../../src/core/server/peers/peer-addresses.ts';
 
 type Known = { readonly [Source in keyof AddressSources]?: string };
 

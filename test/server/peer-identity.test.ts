@@ -1,11 +1,11 @@
 /** The client id of a node gives a client none of a node's privileges. */
 import { expect, onTestFinished, test } from 'vitest';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { metadataOf } from './support/kafka-listener.ts';
 import { security } from './support/owner.ts';

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { ControllerLink } from '../../src/server/peers/controller-link.ts';
-import { Peers } from '../../src/server/peers/peers.ts';
+import { CreateTopics } from '../../src/core/protocol/messages/create-topics.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
+import { ControllerLink } from '../../src/core/server/peers/controller-link.ts';
+import { Peers } from '../../src/core/server/peers/peers.ts';
 
 async function start(clusterId?: string) {
   const world = new SimWorld({ seed: 1 });

@@ -1,10 +1,10 @@
 /** Tests authorization from a client's point of view, on both listeners of a node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { batch, errorName, fetchOf, metadataOf, produceOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

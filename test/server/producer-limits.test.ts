@@ -1,10 +1,10 @@
 /** What clients see of a node that has no room for more producer states. */
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { stampProducer } from '../../src/protocol/records/record-batch.ts';
-import { ProducerPool } from '../../src/storage/log/producers/producer-limits.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { stampProducer } from '../../src/core/protocol/records/record-batch.ts';
+import { ProducerPool } from '../../src/core/storage/log/producers/producer-limits.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { NOTES, startForEndUsers, tokenOf } from './support/end-users.ts';
 import { batch, errorName, produceOf } from './support/kafka-listener.ts';

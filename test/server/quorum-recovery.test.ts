@@ -4,16 +4,16 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import '../../src/client/admin/operations.ts';
-import '../../src/client/security.ts';
+import '../../src/core/client/security.ts';
 import { string } from '../../src/client/index.ts';
-import { decideBootstrap } from '../../src/cluster/raft/bootstrap.ts';
-import { formatQuorumId } from '../../src/cluster/raft/quorum-id.ts';
-import { planJoin, planRecovery } from '../../src/server/quorum-recovery/plans.ts';
+import { decideBootstrap } from '../../src/core/cluster/raft/bootstrap.ts';
+import { formatQuorumId } from '../../src/core/cluster/raft/quorum-id.ts';
+import { planJoin, planRecovery } from '../../src/core/server/quorum-recovery/plans.ts';
 import {
   type RecoveryPorts,
   readStoppedNode,
   type StoppedNode,
-} from '../../src/server/quorum-recovery/stopped-node.ts';
+} from '../../src/core/server/quorum-recovery/stopped-node.ts';
 
 const topic = 'orders';
 const SEEDS = Array.from({ length: Number(process.env.RECOVERY_SEEDS ?? 1) }, (_, i) => i + 1);

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { batch, errorName, fetchOf, produceOf } from './support/kafka-listener.ts';
 
 const QUOTA = 5000;

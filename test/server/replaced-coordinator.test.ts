@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 
 test('a deposed coordinator that is unaware of its successor rejects its members', async () => {
   const world = new SimWorld({ seed: 1 });

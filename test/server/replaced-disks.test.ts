@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { sampleCluster } from '../../src/cluster/controller/controller-events.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import { sampleCluster } from '../../src/core/cluster/controller/controller-events.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 
 async function started(nodes: number, overrides: Partial<NodeConfigInput> = {}) {
   const world = new SimWorld({ seed: 1 });

@@ -1,14 +1,14 @@
 /** A request that is waiting when its permission is revoked gets no record that is produced afterwards. */
 
 // Virtual time would run out during the client's dynamic imports.
-import '../../src/client/queue/engine.ts';
-import '../../src/client/security.ts';
+import '../../src/queues/client/engine.ts';
+import '../../src/core/client/security.ts';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NewAclEntry } from '../../src/client/index.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { ShareFetch, type ShareFetchRequest } from '../../src/protocol/messages/share-fetch.ts';
-import { KeyLookups } from '../../src/server/apis/key-lookups.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { ShareFetch, type ShareFetchRequest } from '../../src/queues/protocol/messages/share-fetch.ts';
+import { KeyLookups } from '../../src/live/handlers/key-lookups.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { start } from '../connectors/backup/backed-up-cluster.ts';
 import { errorName, fetchOf } from './support/kafka-listener.ts';
 

@@ -1,14 +1,14 @@
 /** Tests group configs and the share group admin APIs through the Kafka listener of a node with ACLs. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { AlterConfigs } from '../../src/protocol/messages/alter-configs.ts';
-import { AlterShareGroupOffsets } from '../../src/protocol/messages/alter-share-group-offsets.ts';
-import { DeleteShareGroupOffsets } from '../../src/protocol/messages/delete-share-group-offsets.ts';
-import { DescribeConfigs } from '../../src/protocol/messages/describe-configs.ts';
-import { DescribeShareGroupOffsets } from '../../src/protocol/messages/describe-share-group-offsets.ts';
-import { IncrementalAlterConfigs } from '../../src/protocol/messages/incremental-alter-configs.ts';
-import { ShareGroupDescribe } from '../../src/protocol/messages/share-group-describe.ts';
-import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { AlterConfigs } from '../../src/core/protocol/messages/alter-configs.ts';
+import { AlterShareGroupOffsets } from '../../src/queues/protocol/messages/alter-share-group-offsets.ts';
+import { DeleteShareGroupOffsets } from '../../src/queues/protocol/messages/delete-share-group-offsets.ts';
+import { DescribeConfigs } from '../../src/core/protocol/messages/describe-configs.ts';
+import { DescribeShareGroupOffsets } from '../../src/queues/protocol/messages/describe-share-group-offsets.ts';
+import { IncrementalAlterConfigs } from '../../src/core/protocol/messages/incremental-alter-configs.ts';
+import { ShareGroupDescribe } from '../../src/queues/protocol/messages/share-group-describe.ts';
+import { ShareGroupHeartbeat } from '../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 

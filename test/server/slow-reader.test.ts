@@ -7,8 +7,8 @@ import { WebSocket } from 'ws';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
 
 const MIB = 2 ** 20;
 const READERS = 4;

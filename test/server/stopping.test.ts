@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { RaftNode } from '../../src/cluster/raft/raft-node.ts';
-import { Tiering } from '../../src/storage/tiering/tiering.ts';
+import { RaftNode } from '../../src/core/cluster/raft/raft-node.ts';
+import { Tiering } from '../../src/core/storage/tiering/tiering.ts';
 
 test('a node that stops while it joins starts no service afterwards', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TimerDelays } from '../../src/server/health/timer-delays.ts';
+import { TimerDelays } from '../../src/core/server/health/timer-delays.ts';
 
 /** Fires a one-second timer with each delay in turn. */
 function after(...delaysMs: number[]) {

@@ -7,17 +7,17 @@ import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Certificate, makeCertificate } from '../../src/cli/cluster/certificates.ts';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { QuorumHello } from '../../src/protocol/messages/quorum-hello.ts';
-import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { QuorumHello } from '../../src/core/protocol/messages/quorum-hello.ts';
+import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { TlsIdentity } from '../../src/transport/tcp/tls.ts';
-import { WsDialer } from '../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { TlsIdentity } from '../../src/core/transport/tcp/tls.ts';
+import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
@@ -159,7 +159,7 @@ describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
     take(first);
     const identity = new TlsIdentity(files, silentLogger);
     const { createServer } = await import('node:net');
-    const { tlsFrontServer } = await import('../../src/transport/tcp/tls.ts');
+    const { tlsFrontServer } = await import('../../src/core/transport/tcp/tls.ts');
     const acceptance = { identity, isRequired: true, clientCertificates: 'none' } as const;
     const server = tlsFrontServer(
       createServer((socket) => socket.resume()),

@@ -1,10 +1,10 @@
 /** Tests token authentication (OAUTHBEARER) on each port of a node. */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
-import { bearerMessage } from '../../src/security/token-client.ts';
+import { SaslAuthenticate } from '../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../src/core/protocol/messages/sasl-handshake.ts';
+import { bearerMessage } from '../../src/core/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { issuerKeys } from '../../src/transport/http/issuer-keys.ts';
+import { issuerKeys } from '../../src/core/transport/http/issuer-keys.ts';
 import { AUDIENCE, Issuer } from './support/issuer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { string } from '../../src/client/index.ts';
-import { configSchema } from '../../src/server/config/config.ts';
+import { configSchema } from '../../src/core/server/config/config.ts';
 import { inCluster } from '../connectors/backup/restore/support.ts';
 import { sceneOf } from '../connectors/mirror/support.ts';
 

@@ -3,8 +3,8 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string } from '../../src/client/index.ts';
-import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import type { NodeConfigInput } from '../../src/server/config/config.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 
 const TOPIC = 'work';
 /** A low snapshot threshold makes nodes of both versions write and send snapshots. */

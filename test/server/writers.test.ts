@@ -1,38 +1,38 @@
 /** A writer affects only its own records: producer ids, and the rules for writers with a key pattern. */
 import { SignJWT } from 'jose';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { nodeDigests } from '../../src/platform/crypto/digests.ts';
-import { writeInt16, writeInt32 } from '../../src/protocol/bytes/bytes.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
-import { partitionOfKey } from '../../src/protocol/keys/murmur2.ts';
-import { AddOffsetsToTxn } from '../../src/protocol/messages/add-offsets-to-txn.ts';
-import { AddPartitionsToTxn } from '../../src/protocol/messages/add-partitions-to-txn.ts';
-import { EndTxn } from '../../src/protocol/messages/end-txn.ts';
-import { Fetch } from '../../src/protocol/messages/fetch.ts';
-import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
-import { TxnOffsetCommit } from '../../src/protocol/messages/txn-offset-commit.ts';
-import { END_USER_IDS_START } from '../../src/protocol/records/producer-id-ranges.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { writeInt16, writeInt32 } from '../../src/core/protocol/bytes/bytes.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { COMPRESSION, loadCompressor, setCodecLoader } from '../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
+import { partitionOfKey } from '../../src/core/protocol/keys/murmur2.ts';
+import { AddOffsetsToTxn } from '../../src/core/protocol/messages/add-offsets-to-txn.ts';
+import { AddPartitionsToTxn } from '../../src/core/protocol/messages/add-partitions-to-txn.ts';
+import { EndTxn } from '../../src/core/protocol/messages/end-txn.ts';
+import { Fetch } from '../../src/core/protocol/messages/fetch.ts';
+import { InitProducerId } from '../../src/core/protocol/messages/init-producer-id.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { SaslAuthenticate } from '../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../src/core/protocol/messages/sasl-handshake.ts';
+import { TxnOffsetCommit } from '../../src/core/protocol/messages/txn-offset-commit.ts';
+import { END_USER_IDS_START } from '../../src/core/protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   FIELD,
   readBatchHeader,
   splitBatches,
   stampProducer,
-} from '../../src/protocol/records/record-batch.ts';
+} from '../../src/core/protocol/records/record-batch.ts';
 import {
   RecordBatchBuilder,
   type RecordBatchOptions,
   type RecordInput,
-} from '../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
-import { ownedProducerId } from '../../src/security/producer-ids.ts';
-import { bearerMessage } from '../../src/security/token-client.ts';
+} from '../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
+import { ownedProducerId } from '../../src/core/security/producer-ids.ts';
+import { bearerMessage } from '../../src/core/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { errorName, fetchOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

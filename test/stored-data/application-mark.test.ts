@@ -4,7 +4,7 @@ import { applyApp } from '../../src/app/apply/apply.ts';
 import { readMarks } from '../../src/app/apply/mark-store.ts';
 import { defineApp, typed } from '../../src/app/index.ts';
 import type { AppModel } from '../../src/app/model.ts';
-import type { AclEntry } from '../../src/client/admin/types.ts';
+import type { AclEntry } from '../../src/core/client/admin/types.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { appOf, topic } from '../app/apply/models.ts';
 import stored from './application-mark-1.json' with { type: 'json' };

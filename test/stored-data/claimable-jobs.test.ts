@@ -11,11 +11,11 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 // Modules load in real time, which a simulated world does not wait for.
-import '../../src/client/admin/queues/queues.ts';
-import '../../src/client/queue/engine.ts';
-import { CallLane } from '../../src/client/queue/claims/call-lane.ts';
-import { ClaimClient } from '../../src/client/queue/claims/claim-client.ts';
-import { JobOwner } from '../../src/client/queue/claims/job-owner.ts';
+import '../../src/queues/client/admin/queues.ts';
+import '../../src/queues/client/engine.ts';
+import { CallLane } from '../../src/queues/client/claims/call-lane.ts';
+import { ClaimClient } from '../../src/queues/client/claims/claim-client.ts';
+import { JobOwner } from '../../src/queues/client/claims/job-owner.ts';
 import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { startFrom } from '../storage/tiering/data-copies.ts';
 

@@ -1,7 +1,7 @@
 /** An outbox message, a command and a receipt, as the first release with them wrote them. Never change them. */
 import { expect, test } from 'vitest';
 import { parseMessage } from '../../src/connectors/outbox/message.ts';
-import { receiptIn } from '../../src/protocol/queues/job-receipts.ts';
+import { receiptIn } from '../../src/queues/protocol/job-receipts.ts';
 import { simulatedQueue } from '../client/queue/simulated-queue.ts';
 import { claimableQueue } from '../queues/jobs/support.ts';
 

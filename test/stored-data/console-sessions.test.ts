@@ -6,11 +6,11 @@ import {
   removeEndedSessions,
   SESSIONS_MAX,
   SESSIONS_PER_PRINCIPAL_MAX,
-} from '../../src/cluster/controller/access/console-sessions.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+} from '../../src/core/cluster/controller/access/console-sessions.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { consolePrincipal, isSessionRevoked } from '../../src/security/credentials.ts';
-import { groupsByEffect, parsePrincipal, storedPrincipal } from '../../src/security/principal.ts';
+import { consolePrincipal, isSessionRevoked } from '../../src/core/security/credentials.ts';
+import { groupsByEffect, parsePrincipal, storedPrincipal } from '../../src/core/security/principal.ts';
 
 const SESSION = {
   type: 'ConsoleSession',

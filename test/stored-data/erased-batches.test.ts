@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { decodeRecords } from '../../src/protocol/records/record-decoder.ts';
-import { countRecords } from '../../src/storage/log/reading/record-count.ts';
+import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
+import { countRecords } from '../../src/core/storage/log/reading/record-count.ts';
 
 /** Two batches of three records, of which feature level 24 has erased all but offset 1. */
 const FIXTURE = [

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeOffsets, encodeOffsets } from '../../src/storage/log/checkpoints/checkpoint-format.ts';
+import { decodeOffsets, encodeOffsets } from '../../src/core/storage/log/checkpoints/checkpoint-format.ts';
 
 /** The offsets checkpoint of a node with an erasure deadline. */
 const FIXTURE = 'offsets 1\nt-0 9 9 2 sync 5 2:1000:1500;7:1100:1600,9:1700:-1;2500\ncrc32c 85efd72d\n';

@@ -1,10 +1,10 @@
 /** The record that marks a topic config that no client has set. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
-import { topics } from '../../src/cluster/metadata/sections/topics.ts';
+import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
+import { topics } from '../../src/core/cluster/metadata/sections/topics.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { uuidFrom } from '../../src/protocol/bytes/uuid.ts';
+import { uuidFrom } from '../../src/core/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
 const RECORD = { type: 'ImpliedConfig', topicId, name: 'segment.ms' } as const;

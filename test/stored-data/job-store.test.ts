@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { MemoryDisk } from '../../src/platform/disk/memory-disk.ts';
+import { MemoryDisk } from '../../src/core/platform/disk/memory-disk.ts';
 import { ClaimStore } from '../../src/queues/jobs/claims/claim-store.ts';
 import { STORE_VERSION } from '../../src/queues/jobs/store/job-store.ts';
 import { TrackedStore } from '../../src/queues/jobs/tracked-store.ts';

@@ -1,7 +1,7 @@
 /** The reports of missed deletions in the metadata log. A later release must read them as they are. */
 
 import { expect, test } from 'vitest';
-import { missedDeletions } from '../../src/cluster/metadata/sections/missed-deletions.ts';
+import { missedDeletions } from '../../src/core/cluster/metadata/sections/missed-deletions.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const AT = { topicId: 'AAAAAAAAAAAAAAAAAAAABw', partition: 2, offset: 5, timeMs: 9 };

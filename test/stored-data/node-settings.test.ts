@@ -1,7 +1,7 @@
 /** The record with the compared settings of a node. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import { nodeSettings } from '../../src/cluster/metadata/sections/node-settings.ts';
+import { nodeSettings } from '../../src/core/cluster/metadata/sections/node-settings.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const RECORD = {

@@ -1,7 +1,7 @@
 /** The tombstones of `__consumer_offsets` in a metadata snapshot. A later release must read them as they are. */
 
 import { expect, test } from 'vitest';
-import { offsetTombstones } from '../../src/cluster/metadata/sections/offset-tombstones.ts';
+import { offsetTombstones } from '../../src/core/cluster/metadata/sections/offset-tombstones.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const RECORDS = [

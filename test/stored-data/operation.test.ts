@@ -1,7 +1,7 @@
 /** The record with which feature level 26 remembers an operation. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
-import { operation } from '../../src/cluster/metadata/sections/operation.ts';
+import { operation } from '../../src/core/cluster/metadata/sections/operation.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const STARTED = {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
-import { BLOCK_BYTES } from '../../src/platform/disk/blocks.ts';
+import { BLOCK_BYTES } from '../../src/core/platform/disk/blocks.ts';
 import { runBin } from '../cli/support/bin.ts';
 
 test('a dump does not report the padding that a killed follower left as corruption', async () => {

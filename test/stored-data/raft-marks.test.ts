@@ -1,8 +1,8 @@
 /** The fixtures are the first `raft/committed` file and the first voter set with epochs. Never regenerate them. */
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { LogMarks } from '../../src/cluster/raft/log-marks.ts';
-import { decodeVoterSet, encodeVoterSet } from '../../src/cluster/raft/voter-set.ts';
+import { LogMarks } from '../../src/core/cluster/raft/log-marks.ts';
+import { decodeVoterSet, encodeVoterSet } from '../../src/core/cluster/raft/voter-set.ts';
 
 const COMMITTED = 'cc98aac000000003000000012a05f200';
 const VOTER_SET =

@@ -1,12 +1,12 @@
 /** The record of a role, and the marker that earlier releases stored. A later release must read both as they are. */
 
 import { expect, test } from 'vitest';
-import { alterRole } from '../../src/cluster/controller/access/acls.ts';
-import { sealStandby } from '../../src/cluster/controller/standbys/cuts.ts';
-import { rolesIn } from '../../src/cluster/metadata/roles.ts';
-import { roles } from '../../src/cluster/metadata/sections/roles.ts';
+import { alterRole } from '../../src/core/cluster/controller/access/acls.ts';
+import { sealStandby } from '../../src/mirrors/controller/standbys/cuts.ts';
+import { rolesIn } from '../../src/core/cluster/metadata/roles.ts';
+import { roles } from '../../src/core/cluster/metadata/sections/roles.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { flowMessage } from '../../src/protocol/queues/job-calls.ts';
+import { flowMessage } from '../../src/queues/protocol/job-calls.ts';
 
 const ROLE = { principal: 'User:a', role: 'worker', name: 'q', options: 'queue=r' };
 const RECORDS = [

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { decodeFrame, encodeFrame } from '../../src/cluster/raft/wal-format.ts';
+import { decodeFrame, encodeFrame } from '../../src/core/cluster/raft/wal-format.ts';
 
 const entry = (index: number, payload: Uint8Array) =>
   ({ kind: 'entry', entry: { index, epoch: 1, payload } }) as const;

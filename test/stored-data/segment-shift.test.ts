@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { readIfExists, writeAtomically } from '../../src/storage/log/files/file-helpers.ts';
-import { SegmentShift } from '../../src/storage/log/retention/segment-shift.ts';
+import { readIfExists, writeAtomically } from '../../src/core/storage/log/files/file-helpers.ts';
+import { SegmentShift } from '../../src/core/storage/log/retention/segment-shift.ts';
 
 /** The segment "---abcdefgh" after a crash in the second pass, as feature level 24 leaves it. */
 const FIXTURE = { name: '42-3-8-3.shift', text: 'abcdbcdefgh' };

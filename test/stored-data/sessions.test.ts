@@ -1,20 +1,20 @@
 /** The records of password rotations and ended sessions. A later release must read them as they are. */
 
 import { expect, test } from 'vitest';
-import { copySessionEnd, endSessions } from '../../src/cluster/controller/access/session-ends.ts';
-import { Draft } from '../../src/cluster/controller/draft.ts';
-import { followUser } from '../../src/cluster/controller/standbys/access.ts';
-import { changedItems } from '../../src/cluster/metadata/followed-items.ts';
-import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
-import type { RecordOf } from '../../src/cluster/metadata/records.ts';
+import { copySessionEnd, endSessions } from '../../src/core/cluster/controller/access/session-ends.ts';
+import { Draft } from '../../src/core/cluster/controller/draft.ts';
+import { followUser } from '../../src/mirrors/controller/standbys/access.ts';
+import { changedItems } from '../../src/mirrors/metadata/followed-items.ts';
+import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import type { RecordOf } from '../../src/core/cluster/metadata/records.ts';
 import {
   credentialsOf,
   passwordsOf,
   scramCredentials,
-} from '../../src/cluster/metadata/sections/scram-credentials.ts';
-import { sessionEnds } from '../../src/cluster/metadata/sections/session-ends.ts';
-import { endInItemKey, sessionEndKey } from '../../src/cluster/metadata/session-end-keys.ts';
-import { selectionOf } from '../../src/cluster/metadata/standby-selection.ts';
+} from '../../src/core/cluster/metadata/sections/scram-credentials.ts';
+import { sessionEnds } from '../../src/core/cluster/metadata/sections/session-ends.ts';
+import { endInItemKey, sessionEndKey } from '../../src/core/cluster/metadata/session-end-keys.ts';
+import { selectionOf } from '../../src/mirrors/metadata/standby-selection.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const keys = (byte: number) => ({ storedKey: Uint8Array.of(byte), serverKey: Uint8Array.of(byte + 1) });

@@ -1,6 +1,6 @@
 /** The first offset metadata that shows a paused partition of a sink. A later release must read it. */
 import { expect, test } from 'vitest';
-import { isSinkCommit, pauseOf, withoutPause, withPause } from '../../src/client/sink-commits.ts';
+import { isSinkCommit, pauseOf, withoutPause, withPause } from '../../src/core/client/sink-commits.ts';
 
 const COMMIT = 'sink failed: paused by STORE_REFUSES since 1800000000000\ndead letters since 7';
 

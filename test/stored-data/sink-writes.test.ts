@@ -1,6 +1,6 @@
 /** The first offset metadata that shows a write of a sink. A later release must read it. */
 import { expect, test } from 'vitest';
-import { deferredOf, isSinkCommit, showsWrite } from '../../src/client/sink-commits.ts';
+import { deferredOf, isSinkCommit, showsWrite } from '../../src/core/client/sink-commits.ts';
 import { sinkOf } from '../../src/connectors/runtime/list/describe.ts';
 
 const WRITTEN = 'sink deferred: 0';

@@ -6,7 +6,7 @@ import { hasOtherForm, keyOf, sweepHeadersOf } from '../../src/connectors/source
 import { TableEncoder } from '../../src/connectors/sources/postgres/table-encoder.ts';
 import type { DataType } from '../../src/connectors/sources/postgres/values.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';
-import type { RecordHeader } from '../../src/protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../src/core/protocol/records/record-batch-builder.ts';
 import { sinkRecord } from '../connectors/sinks/records.ts';
 
 const builtIn = (name: string, element = 0): DataType => ({

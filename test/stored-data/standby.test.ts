@@ -11,9 +11,9 @@ import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 // Modules load in real time, which a simulated world does not wait for.
-import '../../src/client/security.ts';
-import { decodeFrame } from '../../src/cluster/raft/wal-format.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
+import '../../src/core/client/security.ts';
+import { decodeFrame } from '../../src/core/cluster/raft/wal-format.ts';
+import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
 import { linkOf, savedIn, valuesIn } from '../connectors/mirror/links.ts';
 import { sceneOf } from '../connectors/mirror/support.ts';
 import { startFrom } from '../storage/tiering/data-copies.ts';

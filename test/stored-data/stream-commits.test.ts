@@ -1,6 +1,6 @@
 /** The first commit of a streams task that describes its internal topics and its table. A later release must read it. */
 import { expect, test } from 'vitest';
-import { semanticsOfCommit } from '../../src/client/admin/streams-semantics.ts';
+import { semanticsOfCommit } from '../../src/streams/admin/streams-semantics.ts';
 import {
   decodeMetadata,
   encodeRevision,

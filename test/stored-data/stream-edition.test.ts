@@ -1,6 +1,6 @@
 /** The first commit of a streams task that names an edition. A later release must read it as it is. */
 import { expect, test } from 'vitest';
-import { semanticsOfCommit } from '../../src/client/admin/streams-semantics.ts';
+import { semanticsOfCommit } from '../../src/streams/admin/streams-semantics.ts';
 import { decodeMetadata } from '../../src/streams/runtime/commit-metadata.ts';
 
 const COMMIT = 'streams/1 owner k2:9x:4 >k2=7a +refreshed +edition2027 @n5,5,5,9,0';

@@ -1,7 +1,7 @@
 /** Changelogs, repartition topics and outputs keep what `captured`, the foreign-key join of views and `to` write. */
 
 import { expect, test } from 'vitest';
-import { text } from '../../src/client/serde.ts';
+import { text } from '../../src/core/client/serde.ts';
 import { count, session } from '../../src/streams/index.ts';
 import { tasksOf } from '../streams/dsl/tasks.ts';
 

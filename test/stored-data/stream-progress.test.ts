@@ -8,7 +8,7 @@ import {
   stampHeader,
   stampOf,
   topicProgressRecord,
-} from '../../src/protocol/reading/progress.ts';
+} from '../../src/core/protocol/reading/progress.ts';
 import { TestDriver } from '../../src/streams/index.ts';
 
 const TOPIC = 'shop.public.orders';

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
-import { readIdentity } from '../../src/server/membership/identity.ts';
+import { nodeDisk } from '../../src/core/platform/disk/node-disk.ts';
+import { readIdentity } from '../../src/core/server/membership/identity.ts';
 
 /** Creates the topic `t` with `compression.type=lz4`, and marks that value as ignored. */
 const IGNORED_COMPRESSION =

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import type { TestCluster } from '../../src/testing/index.ts';
 import { holdFreePort } from '../../src/testing/node-sockets.ts';

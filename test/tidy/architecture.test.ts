@@ -22,7 +22,7 @@ test('the life of a record names the files from `send` to `poll`', () => {
 });
 
 test('a missing file is reported', () => {
-  expect(missingIn('see `log/no-such-file.ts` and `storage/log/segments/segment.ts`')).toEqual([
+  expect(missingIn('see `log/no-such-file.ts` and `core/storage/log/segments/segment.ts`')).toEqual([
     'log/no-such-file.ts',
   ]);
 });

@@ -5,7 +5,7 @@ import { posix } from 'node:path';
 export interface Import {
   /** The number of the line that contains the module path. */
   readonly line: number;
-  /** The path relative to the repository root, such as `src/cluster/raft/core.ts`. */
+  /** The path relative to the repository root, such as `src/core/cluster/raft/core.ts`. */
   readonly target: string;
 }
 

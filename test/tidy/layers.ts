@@ -187,7 +187,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   platform: [],
 };
 
-/** Returns the layer of a path such as `src/cluster/raft/core.ts`. */
+/** Returns the layer of a path such as `src/core/cluster/raft/core.ts`. */
 export function layerOf(path: string): string {
   const [, directory = '', below] = path.split('/');
   return `${directory}/${below}` in MAY_IMPORT ? `${directory}/${below}` : directory;

@@ -9,7 +9,7 @@ interface Rule {
   readonly exempt: Readonly<Record<string, string>>;
 }
 
-const SHARED = 'src/platform/time/retry.ts';
+const SHARED = 'src/core/platform/time/retry.ts';
 
 const rules: readonly Rule[] = [
   {
@@ -19,8 +19,8 @@ const rules: readonly Rule[] = [
     instead: 'sleep or atMost',
     exempt: {
       [SHARED]: 'the shared implementation',
-      'src/server/http/reader.ts': 'it waits for a delivery, and its timeout is optional',
-      'src/platform/disk/removal.ts': 'its timer must not keep the process alive',
+      'src/http/reader.ts': 'it waits for a delivery, and its timeout is optional',
+      'src/core/platform/disk/removal.ts': 'its timer must not keep the process alive',
     },
   },
   {
@@ -30,7 +30,7 @@ const rules: readonly Rule[] = [
     instead: 'backoffMs',
     exempt: {
       [SHARED]: 'the shared implementation',
-      'src/cluster/raft/roles.ts': 'the election backoff is part of the Raft core',
+      'src/core/cluster/raft/roles.ts': 'the election backoff is part of the Raft core',
       'src/queues/share/window.ts': "a job's backoff of 1 ms may double more than 30 times",
     },
   },

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface SourceFile {
-  /** The path relative to the repository root, such as `src/cluster/raft/core.ts`. */
+  /** The path relative to the repository root, such as `src/core/cluster/raft/core.ts`. */
   readonly path: string;
   readonly lines: readonly string[];
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
-import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
+import { PrometheusMeter } from '../../src/core/platform/metrics/prometheus.ts';
+import { BufferBudget } from '../../src/core/transport/limits/buffer-budget.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 test('when the budget is exceeded, the largest connections are closed until the rest fit', async () => {

@@ -2,16 +2,16 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { ANONYMOUS } from '../../src/security/principal.ts';
-import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
-import { kafkaWire } from '../../src/transport/kafka/kafka-wire.ts';
-import { ConnectionLimiter } from '../../src/transport/limits/connection-limiter.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { ANONYMOUS } from '../../src/core/security/principal.ts';
+import { KafkaNetwork } from '../../src/core/transport/kafka/kafka-network.ts';
+import { kafkaWire } from '../../src/core/transport/kafka/kafka-wire.ts';
+import { ConnectionLimiter } from '../../src/core/transport/limits/connection-limiter.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 const LIMITS = {

@@ -1,22 +1,22 @@
 /** The rates and connections of end users, on a server whose time and connections the test controls. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Acceptor, ConnectionHandlers, ListenOptions, Timers } from '../../src/platform/ports.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { ERROR_CODE } from '../../src/protocol/errors/errors.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
+import type { Acceptor, ConnectionHandlers, ListenOptions, Timers } from '../../src/core/platform/ports.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { SaslHandshake } from '../../src/core/protocol/messages/sasl-handshake.ts';
 import {
   type Cost,
   END_USER_LIMITS,
   EndUserLimiter,
   type EndUserLimits,
-} from '../../src/security/end-user-limiter.ts';
-import { PrincipalLogLimiter } from '../../src/security/principal-log-limiter.ts';
-import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
-import { Groups } from '../../src/transport/limits/groups.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+} from '../../src/core/security/end-user-limiter.ts';
+import { PrincipalLogLimiter } from '../../src/core/security/principal-log-limiter.ts';
+import { BufferBudget } from '../../src/core/transport/limits/buffer-budget.ts';
+import { Groups } from '../../src/core/transport/limits/groups.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** An event loop in virtual time. Handlers take time by advancing `nowMs`. */

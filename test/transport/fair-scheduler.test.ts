@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import type { Acceptor, Connection, ConnectionHandlers, Timers } from '../../src/platform/ports.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { FairScheduler } from '../../src/transport/limits/fair-scheduler.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import type { Acceptor, Connection, ConnectionHandlers, Timers } from '../../src/core/platform/ports.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { FairScheduler } from '../../src/core/transport/limits/fair-scheduler.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Starts a server whose connections and event loop iterations the test controls. */

@@ -4,7 +4,7 @@ import {
   HostResolver,
   LOOKUP_TIMEOUT_MS,
   type LookupProblem,
-} from '../../src/transport/tcp/host-resolver.ts';
+} from '../../src/core/transport/tcp/host-resolver.ts';
 
 function setUp() {
   const world = new SimWorld({ seed: 1 });

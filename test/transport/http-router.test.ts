@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { HttpRequest } from '../../src/platform/ports.ts';
-import { type HttpCall, HttpRouter } from '../../src/transport/http/http-router.ts';
+import type { HttpRequest } from '../../src/core/platform/ports.ts';
+import { type HttpCall, HttpRouter } from '../../src/core/transport/http/http-router.ts';
 
 const BYTES_MAX = 10;
 const calls: HttpCall[] = [];

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import type { ListenOptions } from '../../src/platform/ports.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import type { ListenOptions } from '../../src/core/platform/ports.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { BufferBudget } from '../../src/core/transport/limits/buffer-budget.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { cleanups, echoServer } = echoServers();

@@ -1,10 +1,10 @@
 import { connect as tcpConnect } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import type { CloseReason, Connection, Logger } from '../../src/platform/ports.ts';
-import { FrameError, FrameReader } from '../../src/transport/kafka/kafka-frames.ts';
-import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import type { CloseReason, Connection, Logger } from '../../src/core/platform/ports.ts';
+import { FrameError, FrameReader } from '../../src/core/transport/kafka/kafka-frames.ts';
+import { KafkaNetwork } from '../../src/core/transport/kafka/kafka-network.ts';
 import { PATIENCE } from '../patience.ts';
 
 const eventually = (check: () => unknown) => vi.waitFor(check, PATIENCE);

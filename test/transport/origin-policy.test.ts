@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mayConnect } from '../../src/transport/http/origin-policy.ts';
+import { mayConnect } from '../../src/core/transport/http/origin-policy.ts';
 
 const policy = { allowedOrigins: ['https://app.example.org'], ownNames: ['broker.example.org'] };
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { ZERO_UUID } from '../../src/protocol/bytes/uuid.ts';
-import { Metadata } from '../../src/protocol/messages/metadata.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 
 test("a request above the server's size limit fails with MESSAGE_TOO_LARGE", async () => {
   const logger = createLogger({ level: 'silent' });

@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import type { Connection, ConnectionHandlers } from '../../src/platform/ports.ts';
-import { Slabs } from '../../src/platform/slabs.ts';
-import { KafkaNetwork } from '../../src/transport/kafka/kafka-network.ts';
-import { FrameBuffer } from '../../src/transport/tcp/frame-buffer.ts';
-import { isBorrowed, poolReads } from '../../src/transport/tcp/pooled-reads.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import type { Connection, ConnectionHandlers } from '../../src/core/platform/ports.ts';
+import { Slabs } from '../../src/core/platform/slabs.ts';
+import { KafkaNetwork } from '../../src/core/transport/kafka/kafka-network.ts';
+import { FrameBuffer } from '../../src/core/transport/tcp/frame-buffer.ts';
+import { isBorrowed, poolReads } from '../../src/core/transport/tcp/pooled-reads.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 
 const MESSAGE_BYTES_MAX = 2 ** 21;
 

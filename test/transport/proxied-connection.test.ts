@@ -1,12 +1,12 @@
 /** Tests connections that a node opens as a proxy for a client. */
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import type { OriginalCaller } from '../../src/protocol/messages/proxy-connection.ts';
-import { NODE } from '../../src/security/principal.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { type Caller, route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import type { OriginalCaller } from '../../src/core/protocol/messages/proxy-connection.ts';
+import { NODE } from '../../src/core/security/principal.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { type Caller, route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Returns the callers that the server sees before and after a ProxyConnection request. */

@@ -1,9 +1,9 @@
 /** The parsers of forwarding headers and of the PROXY protocol. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ProtocolError } from '../../src/protocol/errors/protocol-error.ts';
-import { parseProxyHeader } from '../../src/transport/tcp/proxy-protocol.ts';
-import { subnetOf, TrustedProxies } from '../../src/transport/tcp/trusted-proxies.ts';
+import { ProtocolError } from '../../src/core/protocol/errors/protocol-error.ts';
+import { parseProxyHeader } from '../../src/core/transport/tcp/proxy-protocol.ts';
+import { subnetOf, TrustedProxies } from '../../src/core/transport/tcp/trusted-proxies.ts';
 import { proxyV2 } from './support/proxy-v2.ts';
 
 const proxies = new TrustedProxies(['10.0.0.0/24', 'fd00::/8']);

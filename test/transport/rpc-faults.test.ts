@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { RpcError } from '../../src/transport/rpc/rpc-error.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { RpcError } from '../../src/core/transport/rpc/rpc-error.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 
 const TIMEOUT_MS = 1000;
 

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
-import { FindCoordinator } from '../../src/protocol/messages/find-coordinator.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { Produce } from '../../src/protocol/messages/produce.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { ApiVersions } from '../../src/core/protocol/messages/api-versions.ts';
+import { FindCoordinator } from '../../src/core/protocol/messages/find-coordinator.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { Produce } from '../../src/core/protocol/messages/produce.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 
 const hello = { clientSoftwareName: 'fuzz', clientSoftwareVersion: '1', catalogueVersion: 1 };
 

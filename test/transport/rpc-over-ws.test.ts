@@ -1,13 +1,13 @@
 import { afterEach, expect, test } from 'vitest';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { Fetch, type FetchRequest, type FetchResponse } from '../../src/protocol/messages/fetch.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { Fetch, type FetchRequest, type FetchResponse } from '../../src/core/protocol/messages/fetch.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA';
 const logger = createLogger({ level: 'silent' });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 
 const REQUEST = { statesFilter: [], typesFilter: [] };
 const SILENCE_MS_MAX = 1000;

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import type { Dialer } from '../../src/platform/ports.ts';
-import { api } from '../../src/protocol/api.ts';
-import { int32, struct } from '../../src/protocol/schema.ts';
-import { RpcClient } from '../../src/transport/rpc/rpc-client.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
+import type { Dialer } from '../../src/core/platform/ports.ts';
+import { api } from '../../src/core/protocol/api.ts';
+import { int32, struct } from '../../src/core/protocol/schema.ts';
+import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
 
 const fields = struct({
   id: int32(),

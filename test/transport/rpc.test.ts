@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import type { RequestOf } from '../../src/protocol/api.ts';
+import type { RequestOf } from '../../src/core/protocol/api.ts';
 import {
   decodeResponseBody,
   decodeResponseHeader,
   encodeRequest,
-} from '../../src/protocol/encoding/codec.ts';
-import { KafkaError } from '../../src/protocol/errors/errors.ts';
-import { DeleteTopics } from '../../src/protocol/messages/delete-topics.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { Produce, type ProduceRequest, type ProduceResponse } from '../../src/protocol/messages/produce.ts';
-import { RpcClient, type RpcClientOptions } from '../../src/transport/rpc/rpc-client.ts';
-import { RpcFailure } from '../../src/transport/rpc/rpc-error.ts';
-import { type Handler, type Route, route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer, type RpcServerOptions } from '../../src/transport/rpc/rpc-server.ts';
+} from '../../src/core/protocol/encoding/codec.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
+import { DeleteTopics } from '../../src/core/protocol/messages/delete-topics.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { Produce, type ProduceRequest, type ProduceResponse } from '../../src/core/protocol/messages/produce.ts';
+import { RpcClient, type RpcClientOptions } from '../../src/core/transport/rpc/rpc-client.ts';
+import { RpcFailure } from '../../src/core/transport/rpc/rpc-error.ts';
+import { type Handler, type Route, route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer, type RpcServerOptions } from '../../src/core/transport/rpc/rpc-server.ts';
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA';
 const listGroups: RequestOf<typeof ListGroups> = { statesFilter: [], typesFilter: [] };

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, expect, test } from 'vitest';
-import { StaticFiles } from '../../src/transport/http/static-files.ts';
+import { StaticFiles } from '../../src/core/transport/http/static-files.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-static-'));
 mkdirSync(join(dir, 'public'));

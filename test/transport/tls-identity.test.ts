@@ -2,7 +2,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { TlsIdentity } from '../../src/transport/tcp/tls.ts';
+import { TlsIdentity } from '../../src/core/transport/tcp/tls.ts';
 import { hasOpenssl, testCertificate } from './support/certificates.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 

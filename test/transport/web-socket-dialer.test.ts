@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import type { CloseReason } from '../../src/platform/ports.ts';
-import { WebSocketDialer } from '../../src/transport/websocket/web-socket-dialer.ts';
+import type { CloseReason } from '../../src/core/platform/ports.ts';
+import { WebSocketDialer } from '../../src/core/transport/websocket/web-socket-dialer.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { cleanups, echoServer } = echoServers();

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { fragmentsMax, mergeSmallParts } from '../../src/transport/websocket/ws-fragments.ts';
+import { fragmentsMax, mergeSmallParts } from '../../src/core/transport/websocket/ws-fragments.ts';
 
 const part = fc
   .oneof(fc.integer({ min: 0, max: 5000 }), fc.integer({ min: 0, max: 100_000 }))

@@ -2,14 +2,14 @@ import { once } from 'node:events';
 import { connect as tcpConnect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { nodeClock } from '../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../src/platform/time/timers.ts';
-import { encodeRequest } from '../../src/protocol/encoding/codec.ts';
-import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
-import { BufferBudget } from '../../src/transport/limits/buffer-budget.ts';
-import { route } from '../../src/transport/rpc/rpc-route.ts';
-import { RpcServer } from '../../src/transport/rpc/rpc-server.ts';
-import { WsNetwork, type WsNetworkOptions } from '../../src/transport/websocket/ws-network.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { encodeRequest } from '../../src/core/protocol/encoding/codec.ts';
+import { ListGroups } from '../../src/core/protocol/messages/list-groups.ts';
+import { BufferBudget } from '../../src/core/transport/limits/buffer-budget.ts';
+import { route } from '../../src/core/transport/rpc/rpc-route.ts';
+import { RpcServer } from '../../src/core/transport/rpc/rpc-server.ts';
+import { WsNetwork, type WsNetworkOptions } from '../../src/core/transport/websocket/ws-network.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** Tests a node's defenses against cross-origin pages, malformed input and clients that do not read. */

@@ -1,13 +1,13 @@
 import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { WebSocket } from 'ws';
-import type { ConnectionUse, Timers } from '../../src/platform/ports.ts';
-import { WsConnection } from '../../src/transport/websocket/ws-connection.ts';
+import type { ConnectionUse, Timers } from '../../src/core/platform/ports.ts';
+import { WsConnection } from '../../src/core/transport/websocket/ws-connection.ts';
 import {
   CALLER_SILENCE_MS_MAX,
   Heartbeat,
   type MonitoredConnection,
-} from '../../src/transport/websocket/ws-heartbeat.ts';
+} from '../../src/core/transport/websocket/ws-heartbeat.ts';
 
 /** Uses the global timers, since Vitest cannot fake `nodeTimers`. */
 const timers: Timers = {

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import type { Timers } from '../../src/platform/ports.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import type { Timers } from '../../src/core/platform/ports.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 
 /** A real network whose heartbeat advances only with `beat`. */
 function manualNetwork() {

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Socket, connect as tcpConnect } from 'node:net';
 import { describe, expect, test, vi } from 'vitest';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import type { CloseReason } from '../../src/platform/ports.ts';
-import { WsNetwork } from '../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../src/core/platform/logging/logger.ts';
+import type { CloseReason } from '../../src/core/platform/ports.ts';
+import { WsNetwork } from '../../src/core/transport/websocket/ws-network.ts';
 import { echoServers } from './support/echo-servers.ts';
 
 const { network, cleanups, echoServer } = echoServers();
@@ -281,7 +281,7 @@ describe('WsNetwork', () => {
   });
 
   test('the body of an HTTP request is read up to a limit, and for a limited time', async () => {
-    const { nodeTimers } = await import('../../src/platform/time/timers.ts');
+    const { nodeTimers } = await import('../../src/core/platform/time/timers.ts');
     const hurried = { ...nodeTimers, set: (ms: number, fn: () => void) => nodeTimers.set(ms / 100, fn) };
     const { listener } = await echoServer(
       {

@@ -1,7 +1,7 @@
 /** Generates topologies of up to five operators, and inputs whose disorder stays within their grace periods. */
 
 import { string } from '../../../src/client/index.ts';
-import { murmur2 } from '../../../src/protocol/keys/murmur2.ts';
+import { murmur2 } from '../../../src/core/protocol/keys/murmur2.ts';
 import type { Prng } from '../../sim/prng.ts';
 
 /** A record. `at` is its event time. */

@@ -5,7 +5,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup cut includes a transaction that commits during it',
     row: 'outcomes and group offsets must come from one metadata image',
-    file: 'src/cluster/coordinator/backups/cut.ts',
+    file: 'src/backups/coordinator/cut.ts',
     replace: 'topics: describe(image, offsets)',
     by: 'topics: describe(latest, offsets)',
     scenario: 'backupRaces',
@@ -15,7 +15,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup aborts a committed transaction without a marker',
     row: 'a transaction is committed before its markers are written (KIP-98)',
-    file: 'src/connectors/backup/partition-uploader.ts',
+    file: 'src/backups/runner/partition-uploader.ts',
     replace: 'committingProducerIds.includes(producerId)',
     by: 'false',
     scenario: 'backupRaces',
@@ -24,7 +24,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup shares a segment with an open transaction',
     row: 'an abort marker can follow the segment of its records (Redpanda #7819)',
-    file: 'src/connectors/backup/partition-uploader.ts',
+    file: 'src/backups/runner/partition-uploader.ts',
     replace: 'Math.min(base.stableOffset, stableOffset)',
     by: 'stableOffset',
     scenario: 'backupRaces',
@@ -33,7 +33,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup does not hold compaction',
     row: 'a record after the cut supersedes one before it',
-    file: 'src/server/partitions/backup-holds.ts',
+    file: 'src/backups/holds.ts',
     replace: 'image().featureLevel < FEATURE_LEVEL.backups',
     by: 'true',
     scenario: 'backupFailovers',
@@ -43,7 +43,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup pruned while it runs',
     row: 'objects are uploaded before their manifest (cassandra-medusa #363)',
-    file: 'src/connectors/backup/prune.ts',
+    file: 'src/backups/runner/prune.ts',
     replace: 'running.has(owner) || ',
     by: '',
     scenario: 'backupFailovers',
@@ -53,7 +53,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'restore leaves a group ahead of its results',
     row: '100 orders, 0 invoices, and the group at offset 100',
-    file: 'src/connectors/backup/restore/group-plan.ts',
+    file: 'src/backups/runner/restore/group-plan.ts',
     replace: 'stored && !this.#context.horizon.covers(stored))',
     by: 'false)',
     scenario: 'restoreTimes',
@@ -64,7 +64,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'restore keeps the later state of a queue',
     row: 'a job is finished, but its result is not restored',
-    file: 'src/connectors/backup/restore/group-plan.ts',
+    file: 'src/backups/runner/restore/group-plan.ts',
     replace: 'stored.startOffset >= 0 && this.#untilMs < NEVER',
     by: 'false',
     scenario: 'restoreTimes',
@@ -74,7 +74,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'restore rewinds a streams application without its state',
     row: '200 records were counted as 300',
-    file: 'src/connectors/backup/restore/contents.ts',
+    file: 'src/backups/runner/restore/contents.ts',
     replace: "if (source === 'backup') continue;",
     by: 'continue;',
     scenario: 'restoreTimes',

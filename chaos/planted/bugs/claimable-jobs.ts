@@ -69,7 +69,7 @@ export const CLAIMABLE_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'claimable flow of an adder overtakes an earlier message',
     row: 'a node delivers all messages of a route, in order',
-    file: 'src/server/apis/adder-calls.ts',
+    file: 'src/queues/handlers/adder-calls.ts',
     replace: '{ from, messages }',
     by: '{ from, messages: messages.slice(-1) }',
     scenario: 'addedJobs',

@@ -4,7 +4,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'restart of a broker taken for a restore',
     row: 'detection of restored clusters',
-    file: 'src/client/cluster/history.ts',
+    file: 'src/core/client/cluster/history.ts',
     replace: ' || brokerEpoch > known.offset',
     by: '',
     scenario: 'failovers',
@@ -14,7 +14,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'requests: an open connection serves another node',
     row: 'found by review: swapped addresses',
-    file: 'src/client/cluster/rpc-link.ts',
+    file: 'src/core/client/cluster/rpc-link.ts',
     replace: 'client.connected && this.#rejectUnless(nodeId)',
     by: 'false',
     scenario: 'scripted',
@@ -24,7 +24,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'requests: first sent after the call has failed',
     row: 'found by review: a deletion after its timeout',
-    file: 'src/transport/rpc/rpc-client.ts',
+    file: 'src/core/transport/rpc/rpc-client.ts',
     replace: 'if (call.isAbandoned?.())',
     by: 'if (false)',
     scenario: 'scripted',
@@ -34,7 +34,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'requests: a lagging node reports a missing topic',
     row: 'found by review: a false 404 or 410',
-    file: 'src/server/http/topics.ts',
+    file: 'src/http/topics.ts',
     replace: 'await context.catchUp.confirm();',
     by: 'await context.catchUp.confirm().catch(() => {});',
     scenario: 'scripted',
@@ -47,7 +47,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'requests: a repeated drain ignores the moves in progress',
     row: 'found by review: a drain that reported the only copy as gone',
-    file: 'src/client/admin/rebalance/placement.ts',
+    file: 'src/core/client/admin/rebalance/placement.ts',
     replace: 'return { ...placement, moving };',
     by: 'return { ...placement, moving: [] };',
     scenario: 'scripted',
@@ -57,7 +57,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'connections: a learned address changes the cluster',
     row: 'the node directory',
-    file: 'src/client/cluster/node-directory.ts',
+    file: 'src/core/client/cluster/node-directory.ts',
     replace: '(isBootstrap && !this.#mayClusterStillRun(url))',
     by: 'true',
     scenario: 'scripted',
@@ -67,7 +67,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'connections: a new node is not announced',
     row: 'the node directory',
-    file: 'src/server/apis/node-announcements.ts',
+    file: 'src/core/server/apis/node-announcements.ts',
     replace: 'if (hasAppeared)',
     by: 'if (false)',
     scenario: 'scripted',
@@ -77,7 +77,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'connections: no probe after a freeze',
     row: 'the node directory',
-    file: 'src/transport/rpc/rpc-client.ts',
+    file: 'src/core/transport/rpc/rpc-client.ts',
     replace: 'session.awaitsProbe()',
     by: 'false',
     scenario: 'scripted',
@@ -91,7 +91,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'connections: a read overtakes a change',
     row: 'the node directory',
-    file: 'src/client/cluster/own-changes.ts',
+    file: 'src/core/client/cluster/own-changes.ts',
     replace: 'if (!isRead(api)) this',
     by: 'if (false) this',
     scenario: 'scripted',
@@ -105,7 +105,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'connections: a reused address changes the cluster',
     row: 'the node directory',
-    file: 'src/client/cluster/node-directory.ts',
+    file: 'src/core/client/cluster/node-directory.ts',
     replace: 'isOfNode && direct',
     by: 'false && direct',
     scenario: 'scripted',

@@ -5,7 +5,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'newest record compacted away',
     row: 'compaction keeps the newest record of a key',
-    file: 'src/storage/log/compaction/compactor.ts',
+    file: 'src/core/storage/log/compaction/compactor.ts',
     replace: 'this.#rules.newest.get(bytes, keyStart, keyEnd) > offset;',
     by: 'this.#rules.newest.get(bytes, keyStart, keyEnd) >= offset;',
     scenario: 'compaction',
@@ -14,7 +14,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'deletion compacted away before every replica has it',
     row: 'tombstones outlive the records they delete (KIP-534)',
-    file: 'src/storage/log/compaction/compactor.ts',
+    file: 'src/core/storage/log/compaction/compactor.ts',
     replace: 'return isOnAllReplicas && hasHorizon(header)',
     by: 'return hasHorizon(header)',
     scenario: 'compaction',
@@ -27,7 +27,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'sequence numbers of a producer compacted away',
     row: 'compaction keeps the last batches of a producer (KIP-98)',
-    file: 'src/storage/log/compaction/compactor.ts',
+    file: 'src/core/storage/log/compaction/compactor.ts',
     replace: 'if (!isRemembered) {',
     by: 'if (!isRemembered || header.producerId >= 0) {',
     scenario: 'compaction',
@@ -40,7 +40,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'last commit marker before an abort compacted away',
     row: 'a lagging replica learns the outcome of its open transaction',
-    file: 'src/storage/log/compaction/commit-runs.ts',
+    file: 'src/core/storage/log/compaction/commit-runs.ts',
     replace: 'if (!isCommit) this.#open.delete(producerId);',
     by: 'if (!isCommit) return;',
     scenario: 'scripted',
@@ -50,7 +50,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment shifted before its progress is durable',
     row: 'retention on a full disk survives a power loss',
-    file: 'src/storage/log/retention/segment-shift.ts',
+    file: 'src/core/storage/log/retention/segment-shift.ts',
     replace: 'await this.#disk.syncDir(this.#directory);\n    const file =',
     by: 'const file =',
     scenario: 'scripted',
@@ -63,7 +63,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: the trim keeps a whole batch',
     row: 'DeleteRecords can end inside a batch',
-    file: 'src/storage/log/retention/segment-trimmer.ts',
+    file: 'src/core/storage/log/retention/segment-trimmer.ts',
     replace: 'return { offset, position, mayShift, isStillWanted: () => true };',
     by: 'return position > 0 ? { offset: baseOffset, position, mayShift, isStillWanted: () => true } : undefined;',
     scenario: 'erasure',
@@ -73,7 +73,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a tombstone does not wait for a group',
     row: 'a lagging group keeps its tombstones as long as the deadline allows',
-    file: 'src/storage/log/retention/log-erasure.ts',
+    file: 'src/core/storage/log/retention/log-erasure.ts',
     replace: 'Math.max(state.unreadOffset, lateOffsetOf(state, nowWallMs))',
     by: 'Math.max(state.logEndOffset, lateOffsetOf(state, nowWallMs))',
     scenario: 'erasure',
@@ -83,7 +83,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a group holds tombstones forever',
     row: 'no group delays an erasure beyond the deadline',
-    file: 'src/storage/log/retention/log-erasure.ts',
+    file: 'src/core/storage/log/retention/log-erasure.ts',
     replace: 'nowWallMs - sinceMs >= holdMs',
     by: 'nowWallMs - sinceMs >= 2 * holdMs',
     scenario: 'erasure',
@@ -93,7 +93,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: only the first missed tombstone is reported',
     row: 'a group is reported for every tombstone that it loses',
-    file: 'src/cluster/coordinator/missed-deletions.ts',
+    file: 'src/core/cluster/coordinator/missed-deletions.ts',
     replace: 'if (offset <= Math.max(committed, before?.offset ?? 0)) continue;',
     by: 'if (before || offset <= committed) continue;',
     scenario: 'erasure',
@@ -103,7 +103,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a replica that catches up restarts the clock',
     row: 'a copied record keeps its age',
-    file: 'src/storage/log/partition-log.ts',
+    file: 'src/core/storage/log/partition-log.ts',
     replace: 'if (isCatchingUp) this.retention',
     by: 'if (isCatchingUp && lastOffset < 0) this.retention',
     scenario: 'scripted',
@@ -113,7 +113,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a restart resets the clock',
     row: 'frequent restarts do not postpone an erasure',
-    file: 'src/storage/log/recovery/log-recovery.ts',
+    file: 'src/core/storage/log/recovery/log-recovery.ts',
     replace: 'state.erasure = this.#options.checkpoint?.erasure ?? state.erasure;',
     by: '',
     scenario: 'scripted',

@@ -5,7 +5,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'offsets fetched without asking the quorum',
     row: 'committed offsets are linearizable',
-    file: 'src/cluster/coordinator/group-log.ts',
+    file: 'src/core/cluster/coordinator/group-log.ts',
     replace: 'return await this.#log.read();',
     by: 'return this.image();',
     scenario: 'contended',
@@ -15,7 +15,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'topic answered before it is committed',
     row: 'topics are linearizable',
-    file: 'src/cluster/controller/controller.ts',
+    file: 'src/core/cluster/controller/controller.ts',
     replace: 'if (index <= term.applied.index) return Promise.resolve(reply(index));',
     by: 'if (index >= 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
@@ -25,7 +25,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'refusal before what it rests on is committed',
     row: 'topics are linearizable',
-    file: 'src/cluster/controller/controller.ts',
+    file: 'src/core/cluster/controller/controller.ts',
     replace: 'return this.#replyWithoutEntry(term, decision);',
     by: 'return Promise.resolve(reply(draft.base.index));',
     scenario: 'contended',
@@ -38,7 +38,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: "successor's entries applied before the controller is deposed",
     row: 'acknowledged metadata is committed; found by the simulator, seed 700850',
-    file: 'src/cluster/raft/state.ts',
+    file: 'src/core/cluster/raft/state.ts',
     replace:
       "if (leadershipChanged && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });",
     by: "if (leadershipChanged && this.#reportedLeading !== undefined) this.emit({ kind: 'notLeading' });",

@@ -5,7 +5,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage leaves no gap',
     row: 'no reader skips corrupt records unnoticed',
-    file: 'src/storage/log/corruption/log-salvage.ts',
+    file: 'src/core/storage/log/corruption/log-salvage.ts',
     replace: "await writeGap(disk, directory, gap, 'gap');",
     by: 'void gap;',
     scenario: 'corruptionDrills',
@@ -19,7 +19,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage drops the rest of the segment',
     row: 'corruption costs only the corrupt range',
-    file: 'src/storage/log/corruption/log-salvage.ts',
+    file: 'src/core/storage/log/corruption/log-salvage.ts',
     replace: 'const next = await this.#findNext(head);',
     by: 'const next = undefined;',
     scenario: 'corruptionDrills',
@@ -29,7 +29,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: copy deletes the objects of its original',
     row: 'a volume snapshot deleted the tiered objects of its original',
-    file: 'src/storage/tiering/ownership.ts',
+    file: 'src/core/storage/tiering/ownership.ts',
     replace: "hasCopy ? 'copy' :",
     by: "false ? 'copy' :",
     scenario: 'corruptionDrills',
@@ -39,7 +39,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: prune trusts a corrupt backup',
     row: 'prune deleted the only valid backup',
-    file: 'src/connectors/backup/retention.ts',
+    file: 'src/backups/runner/retention.ts',
     replace: 'if (!lineage.isVerified) return',
     by: 'if (false) return',
     scenario: 'corruptionDrills',
@@ -49,7 +49,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: listing not retried',
     row: 'two seconds of status 503 ended verify and prune',
-    file: 'src/storage/object-store/retrying-store.ts',
+    file: 'src/core/storage/object-store/retrying-store.ts',
     replace: 'yield* await whileUnavailable(retries, options?.signal, async () => {',
     by: 'yield* await Promise.resolve().then(async () => {',
     scenario: 'corruptionDrills',

@@ -5,7 +5,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partition granted before it was released',
     row: 'partition ownership',
-    file: 'src/cluster/coordinator/consumer/reconcile.ts',
+    file: 'src/core/cluster/coordinator/consumer/reconcile.ts',
     replace: 'if (!assigned.has(key) && !input.heldByOthers.has(key)) assigned.add(key);',
     by: 'if (!assigned.has(key)) assigned.add(key);',
     scenario: 'short',
@@ -14,7 +14,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'metadata asked for is forgotten',
     row: 'found by the simulator, seed 18',
-    file: 'src/client/cluster/metadata-refresh.ts',
+    file: 'src/core/client/cluster/metadata-refresh.ts',
     replace: "this.#state = 'idle';",
     by: "void Promise.resolve().then(() => Promise.resolve()).then(() => { this.#state = 'idle'; });",
     scenario: 'leaderless',
@@ -23,7 +23,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit of a stale member accepted',
     row: 'offset commits',
-    file: 'src/cluster/coordinator/offsets.ts',
+    file: 'src/core/cluster/coordinator/offsets.ts',
     replace: 'if (epoch === member.memberEpoch) return;',
     by: 'if (epoch >= 0 || member) return;',
     scenario: 'staleEpochs',
@@ -33,7 +33,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'late commit undoes a newer one',
     row: 'offset commits',
-    file: 'src/cluster/coordinator/consumer/sessions.ts',
+    file: 'src/core/cluster/coordinator/consumer/sessions.ts',
     replace: 'if (connectionId < session.connectionIds[kind])',
     by: 'if (connectionId < -1)',
     scenario: 'lateMembers',
@@ -46,7 +46,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale member obeyed',
     row: 'partition ownership, member epoch fencing',
-    file: 'src/cluster/coordinator/consumer/consumer-groups.ts',
+    file: 'src/core/cluster/coordinator/consumer/consumer-groups.ts',
     replace: 'if (missedTheRaise) return;',
     by: 'if (missedTheRaise || member) return;',
     scenario: 'staleEpochs',
@@ -56,7 +56,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partition taken back without a word',
     row: 'partition ownership',
-    file: 'src/cluster/coordinator/consumer/reconcile.ts',
+    file: 'src/core/cluster/coordinator/consumer/reconcile.ts',
     replace: 'if (input.owned === null || overlaps(input.owned, member.pendingRevocation)) return member;',
     by: '',
     scenario: 'membership',
@@ -69,7 +69,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'new coordinator has no patience',
     row: 'partition ownership across a failover',
-    file: 'src/cluster/coordinator/consumer/sessions.ts',
+    file: 'src/core/cluster/coordinator/consumer/sessions.ts',
     replace: 'session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));',
     by: 'session.silentAtMs = nowMs;',
     scenario: 'staleEpochs',
@@ -79,7 +79,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit answered before it is committed',
     row: 'offset commits',
-    file: 'src/cluster/coordinator/coordinator.ts',
+    file: 'src/core/cluster/coordinator/coordinator.ts',
     replace: ': term.log.commit(offsets));',
     by: ': void term.log.commit(offsets).catch(() => undefined));',
     scenario: 'contended',
@@ -93,7 +93,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'twin of a living static member let in',
     row: 'static membership (KIP-345, KIP-848)',
-    file: 'src/cluster/coordinator/consumer/static-members.ts',
+    file: 'src/core/cluster/coordinator/consumer/static-members.ts',
     replace: '&& isInUse(holder)',
     by: '&& !isInUse',
     scenario: 'staticMembers',
@@ -107,7 +107,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partitions of classic members granted before they are released',
     row: 'partition ownership during protocol migration (KIP-848)',
-    file: 'src/cluster/coordinator/migration.ts',
+    file: 'src/core/cluster/coordinator/migration.ts',
     replace: '{ ...record, assignedPartitions: partitions, classic },',
     by: '{ ...record, classic },',
     scenario: 'mixedMembers',
@@ -120,7 +120,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'twin of a static member let in beside it',
     row: 'static membership (KIP-345)',
-    file: 'src/cluster/coordinator/consumer/static-members.ts',
+    file: 'src/core/cluster/coordinator/consumer/static-members.ts',
     replace: 'if (!holder) return undefined;',
     by: 'if (!holder || holder) return undefined;',
     scenario: 'staticMembers',
@@ -133,7 +133,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partitions of a static member given away with its connection',
     row: 'static membership (KIP-345)',
-    file: 'src/cluster/coordinator/consumer/sessions.ts',
+    file: 'src/core/cluster/coordinator/consumer/sessions.ts',
     replace: 'usesServerTimeouts && member.instanceId === null;',
     by: 'usesServerTimeouts;',
     scenario: 'staticMembers',
@@ -146,7 +146,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit of an old generation accepted',
     row: 'offset commits, generation fencing',
-    file: 'src/cluster/coordinator/classic/classic-group.ts',
+    file: 'src/core/cluster/coordinator/classic/classic-group.ts',
     replace: "if (generation !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',
     scenario: 'lateGenerations',
@@ -159,7 +159,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: "old generation's assignment applied to the next",
     row: 'generation fencing',
-    file: 'src/cluster/coordinator/classic/classic-group.ts',
+    file: 'src/core/cluster/coordinator/classic/classic-group.ts',
     replace: "if (generationId !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',
     scenario: 'lateGenerations',
@@ -172,7 +172,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'erasure: a tombstone keeps the name of its group',
     row: 'the erasure deadline applies to __consumer_offsets',
-    file: 'src/cluster/controller/controller.ts',
+    file: 'src/core/cluster/controller/controller.ts',
     replace: 'term.speculative.offsetTombstones.size > 0 &&',
     by: 'false &&',
     scenario: 'scripted',

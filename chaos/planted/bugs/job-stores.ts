@@ -37,7 +37,7 @@ export const JOB_STORE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job store reads a corrupt page',
     row: 'every page has a checksum',
-    file: 'src/storage/trees/page.ts',
+    file: 'src/queues/trees/page.ts',
     replace: 'return isIntact && this.number === number',
     by: 'return this.number === number',
     scenario: 'jobStores',

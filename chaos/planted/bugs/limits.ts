@@ -5,7 +5,7 @@ export const LIMIT_BUGS: readonly PlantedBug[] = [
   {
     name: 'queue limit ignores the slots of claimable jobs',
     row: 'a concurrency limit covers every kind of job',
-    file: 'src/cluster/coordinator/share/limiter.ts',
+    file: 'src/queues/coordinator/limiter.ts',
     replace: ' - ofPartitions - (owner?.slots ?? 0);',
     by: ' - ofPartitions;',
     scenario: 'mixedLimits',

@@ -5,7 +5,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror commits a group offset past the copy',
     row: 'a synced offset must be clamped to the copied data (KIP-1279)',
-    file: 'src/connectors/mirror/groups.ts',
+    file: 'src/mirrors/runner/groups.ts',
     replace: 'Math.min(each.offset, endOf(topicId, each.partition))',
     by: 'each.offset',
     scenario: 'mirrorFailovers',
@@ -15,7 +15,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror compares only offsets with its source',
     row: 'a truncated log can grow past the copied offset again (KIP-1279)',
-    file: 'src/connectors/mirror/partition-copy.ts',
+    file: 'src/mirrors/runner/partition-copy.ts',
     replace: 'offset, lastEpoch, leaderId }',
     by: 'offset, lastEpoch: -1, leaderId }',
     scenario: 'mirrorFailovers',
@@ -29,7 +29,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror merges the producers of transactions',
     row: 'aborted records are identified by their producer id (KIP-98)',
-    file: 'src/connectors/mirror/batches.ts',
+    file: 'src/mirrors/runner/batches.ts',
     replace: '{ producerId: mirroredProducerId(producerId), producerEpoch, baseSequence }',
     by: '{ producerId: mirroredProducerId(0), producerEpoch, baseSequence }',
     scenario: 'mirrorFailovers',
@@ -39,7 +39,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror moves the log start to its own position',
     row: 'the log start must follow the source (Redpanda #30785)',
-    file: 'src/connectors/mirror/partition-copy.ts',
+    file: 'src/mirrors/runner/partition-copy.ts',
     replace: 'await this.#append(chunk, logStartOffset)',
     by: 'await this.#append(chunk, log.endOffset)',
     scenario: 'mirrorFailovers',
@@ -49,7 +49,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror appends after the promotion',
     row: 'a deposed mirror must be fenced by the partition leader',
-    file: 'src/server/apis/handlers/mirror.ts',
+    file: 'src/mirrors/handlers/mirror.ts',
     replace: 'topic.state !== MIRROR_STATE.mirroring',
     by: 'false',
     scenario: 'mirrorFailovers',
@@ -59,7 +59,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror promotion leaves a transaction open',
     row: 'a failover must abort the transactions that the source can no longer end (KIP-1279)',
-    file: 'src/server/apis/handlers/mirror.ts',
+    file: 'src/mirrors/handlers/mirror.ts',
     replace: 'request.state === MIRROR_STATE.promoting',
     by: 'false',
     scenario: 'mirrorFailovers',
@@ -70,7 +70,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror target aborts a transaction of the source as hanging',
     row: 'the coordinator of the target does not know mirrored transactions (KIP-664)',
-    file: 'src/server/apis/transactions/hanging-transactions.ts',
+    file: 'src/core/server/apis/transactions/hanging-transactions.ts',
     replace: '!isMirroredProducerId(producerId)',
     by: 'true',
     scenario: 'mirrorFailovers',
@@ -83,7 +83,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror confirms a commit that the source has aborted',
     row: 'a two-phase sink takes a repeated commit as proof that its records are visible',
-    file: 'src/connectors/mirror/last-commits.ts',
+    file: 'src/mirrors/runner/last-commits.ts',
     replace: "!transactionState.endsWith('Commit')",
     by: 'false',
     scenario: 'scripted',
@@ -93,7 +93,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror drops the offsets of a group that has moved',
     row: 'operators delete a group on the source once its members run on the target',
-    file: 'src/cluster/controller/recovery/mirrors.ts',
+    file: 'src/mirrors/controller/mirrors.ts',
     replace: 'group.emptySinceMs >= 0',
     by: 'false',
     scenario: 'scripted',
@@ -103,7 +103,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'standby keeps the records beyond its cut',
     row: 'the results of a later moment disagree with the offsets of the cut',
-    file: 'src/connectors/mirror/failover.ts',
+    file: 'src/mirrors/runner/failover.ts',
     replace: 'obstacle || topic.name === SCHEMAS_TOPIC ? log.endOffset : position.endOffset',
     by: 'log.endOffset',
     scenario: 'standbyFailovers',
@@ -112,7 +112,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'standby reuses the offsets of lost records',
     row: 'a job id consists of the topic, partition and offset',
-    file: 'src/connectors/mirror/failover.ts',
+    file: 'src/mirrors/runner/failover.ts',
     replace: 'resumeOffsetAfter(keptOffset, cut.timeMs < 0 ? Number.POSITIVE_INFINITY : lostMs)',
     by: 'keptOffset',
     scenario: 'standbyFailovers',
@@ -122,7 +122,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'standby follows only the start offset of a queue',
     row: 'jobs finish out of order (KIP-932)',
-    file: 'src/cluster/controller/standbys/groups.ts',
+    file: 'src/mirrors/controller/standbys/groups.ts',
     replace: 'const { startOffset = -1, ranges = [] } = byPartition.get(partition) ?? {};',
     by: 'const [{ startOffset = -1 }, ranges] = [byPartition.get(partition) ?? {}, []];',
     scenario: 'standbyFailovers',
@@ -132,7 +132,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'standby leaves its former primary writable',
     row: 'a planned switch must fence the source until the link is reversed',
-    file: 'src/cluster/metadata/sections/freezes.ts',
+    file: 'src/core/cluster/metadata/sections/freezes.ts',
     replace: 'return freeze && freeze.state >= FREEZE_STATE.frozen',
     by: 'return freeze && freeze.state >= FREEZE_STATE.frozen && freeze.state < FREEZE_STATE.moved',
     scenario: 'standbyFailovers',

@@ -6,7 +6,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: a plan ignores the free space',
     row: 'found by review: an automatic replacement filled every remaining disk',
-    file: 'src/protocol/scaling/layout.ts',
+    file: 'src/core/protocol/scaling/layout.ts',
     replace: 'return !disk || from.sizeBytes <=',
     by: 'return true || from.sizeBytes <=',
     scenario: 'operations',
@@ -16,7 +16,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: each copy of a plan counts on the same free space',
     row: 'copies that fit one by one fill a disk together',
-    file: 'src/protocol/scaling/layout.ts',
+    file: 'src/core/protocol/scaling/layout.ts',
     replace: 'disk.roomBytes - (this.#incoming.get(disk.volume) ?? 0)',
     by: 'disk.roomBytes',
     scenario: 'operations',
@@ -26,7 +26,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: a plan gives up a rack silently',
     row: 'found by review: two of three replicas in one rack counted as healthy',
-    file: 'src/protocol/scaling/planner.ts',
+    file: 'src/core/protocol/scaling/planner.ts',
     replace: "for (const kind of ['rack', 'machine'] as const)",
     by: "for (const kind of ['machine'] as const)",
     scenario: 'operations',
@@ -36,7 +36,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: a lack of room is not named',
     row: 'found by review: moves stood still without a reason',
-    file: 'src/protocol/scaling/machine.ts',
+    file: 'src/core/protocol/scaling/machine.ts',
     replace: "state: 'planning', obstacle: found,",
     by: "state: 'planning', obstacle: null,",
     scenario: 'operations',
@@ -46,7 +46,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: the minimum rises before the replicas are in sync',
     row: 'a scale stops the writes of a topic whose follower lags',
-    file: 'src/protocol/scaling/machine.ts',
+    file: 'src/core/protocol/scaling/machine.ts',
     replace: 'if (short.length === 0) return',
     by: 'if (short.length >= 0) return',
     scenario: 'scripted',
@@ -56,7 +56,7 @@ export const OPERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'operations: the throttle outlives its operation',
     row: 'found by review: a failed scale left its throttle',
-    file: 'src/server/partitions/assignments.ts',
+    file: 'src/core/server/partitions/assignments.ts',
     replace: 'ifRunning(image.operation)?.goal',
     by: 'image.operation?.goal',
     scenario: 'scripted',

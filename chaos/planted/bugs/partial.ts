@@ -6,7 +6,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'unreachable controller fences the others',
     row: "a firewall drops connections to the controller's port",
-    file: 'src/cluster/controller/core.ts',
+    file: 'src/core/cluster/controller/core.ts',
     replace: 'return this.#brokers.isCutOff(image, this.#config.nodeId, this.#voterIds());',
     by: 'return false;',
     scenario: 'closedPort',
@@ -16,7 +16,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead broker timed from the start of the controller',
     row: 'a short restart makes the cluster copy all replicas of a node',
-    file: 'src/cluster/controller/brokers/dead-brokers.ts',
+    file: 'src/core/cluster/controller/brokers/dead-brokers.ts',
     replace: '[broker, this.#sinceMs.get(broker) ?? nowMs]',
     by: '[broker, this.#sinceMs.get(broker) ?? 0]',
     scenario: 'deadNodes',
@@ -26,7 +26,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead broker stays the target of a move',
     row: 'a replacement never completes after a second node has died',
-    file: 'src/protocol/scaling/plan.ts',
+    file: 'src/core/protocol/scaling/plan.ts',
     replace: '({ from }) => !from.isOffline',
     by: '({ from }) => !from.isOffline && !from.original',
     scenario: 'deadNodes',
@@ -36,7 +36,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'probes fit into one small packet',
     row: 'a link with a wrong MTU passes only heartbeats',
-    file: 'src/server/health/peer-prober.ts',
+    file: 'src/core/server/health/peer-prober.ts',
     replace: 'new Uint8Array(9_216)',
     by: 'new Uint8Array(1)',
     scenario: 'smallMtu',
@@ -46,7 +46,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slow replica stays in the ISR',
     row: 'one slow disk slows down every write',
-    file: 'src/cluster/controller/partitions/partition-change.ts',
+    file: 'src/core/cluster/controller/partitions/partition-change.ts',
     replace: 'Math.max(0, isr.length - minIsr)',
     by: '0',
     scenario: 'oneSlowDisk',
@@ -56,7 +56,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'degraded broker recovers while its fault lasts',
     row: 'leaders flap between a half-broken node and the others',
-    file: 'src/cluster/controller/brokers/degraded-brokers.ts',
+    file: 'src/core/cluster/controller/brokers/degraded-brokers.ts',
     replace: 'if (found || !reports.has(broker.id)) history.unwellMs = nowMs;',
     by: 'if (broker.degradation) {\n        history.symptom = undefined;\n        this.#recover(draft, broker);\n        continue;\n      } else if (found) history.unwellMs = nowMs;',
     scenario: 'oneSlowDisk',
@@ -65,7 +65,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slow disk is not compared with the others',
     row: 'a node is evicted although all are equally slow',
-    file: 'src/cluster/controller/brokers/diagnosis.ts',
+    file: 'src/core/cluster/controller/brokers/diagnosis.ts',
     replace: ' && syncMs * SLOW_FACTOR <= report.syncMs',
     by: '',
     scenario: 'equallySlow',
@@ -75,7 +75,7 @@ export const PARTIAL_FAILURE_BUGS: readonly PlantedBug[] = [
   {
     name: 'last address is forgotten',
     row: 'no election while the name server is down',
-    file: 'src/transport/tcp/host-resolver.ts',
+    file: 'src/core/transport/tcp/host-resolver.ts',
     replace: 'host.address = address;',
     by: '',
     scenario: 'slowLookups',

@@ -16,7 +16,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer ledger ignores unfinished records',
     row: 'a commit passes a record whose handler is running',
-    file: 'src/client/consumer/ledger.ts',
+    file: 'src/core/client/consumer/ledger.ts',
     replace: 'if (record.position.offset < first.offset) first = record.position;',
     by: '',
     ...caughtBy('handlers of run', PASSES),
@@ -24,7 +24,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer ledger allows any explicit commit',
     row: "a handler commits past another handler's record",
-    file: 'src/client/consumer/commits.ts',
+    file: 'src/core/client/consumer/commits.ts',
     replace: 'return { ...at, ...allowed };',
     by: 'return at;',
     scenario: 'scripted',
@@ -38,7 +38,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer commits before the dead letter is stored',
     row: 'a record is neither processed nor a dead letter',
-    file: 'src/client/consumer/run/attempts.ts',
+    file: 'src/core/client/consumer/run/attempts.ts',
     replace: 'else await topic.send(task, error, call.signal);',
     by: 'else topic.send(task, error, call.signal).catch(() => {});',
     ...caughtBy('handlers of run', PASSES),
@@ -46,7 +46,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer finishes the whole batch with one record',
     row: '20 records processed, 300 committed',
-    file: 'src/client/consumer/run/attempts.ts',
+    file: 'src/core/client/consumer/run/attempts.ts',
     replace: 'this.#onHandled(call, count, undefined);',
     by: 'this.#onHandled(call, tasks.length, undefined);',
     ...caughtBy('handlers of run', PASSES),
@@ -54,7 +54,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer lets the seek of one handler undo that of another',
     row: 'found by generated programs',
-    file: 'src/client/consumer/run/partition-tasks.ts',
+    file: 'src/core/client/consumer/run/partition-tasks.ts',
     replace: "const stays = isOwn && next.offset < offset && phase !== 'latest';",
     by: 'const stays = false;',
     ...caughtBy('handlers of run', PASSES),
@@ -62,7 +62,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer forgets the records that a drain cancels',
     row: 'a rebalance or a failure commits records that never started',
-    file: 'src/client/consumer/run/partition-tasks.ts',
+    file: 'src/core/client/consumer/run/partition-tasks.ts',
     replace: "if (task.sequence > sequence) this.#stopWaiting(task, 'left');",
     by: "if (task.sequence > sequence && this.unfinished.delete(task)) this.#stopWaiting(task, 'left');",
     ...caughtBy('handlers of run', PASSES),
@@ -70,7 +70,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer skips the record of a loop body without a warning',
     row: 'a for await body throws, and a supervisor restarts the loop',
-    file: 'src/client/consumer/record-loop.ts',
+    file: 'src/core/client/consumer/record-loop.ts',
     replace: 'if (this.#hasExited && this.isProcessing && this.#positions.hasUnprocessed)',
     by: 'if (false)',
     ...caughtBy('for await and poll', PASSES),
@@ -78,7 +78,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer commits the record of a loop body when it closes',
     row: 'close counts the current record as processed',
-    file: 'src/client/consumer/subscription-state.ts',
+    file: 'src/core/client/consumer/subscription-state.ts',
     replace: 'if (!this.#parts.loop.isProcessing) this.#parts.positions.markProcessed();',
     by: 'this.#parts.positions.markProcessed();',
     ...caughtBy('for await and poll', PASSES),
@@ -86,7 +86,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer commits output beyond the finished prefix',
     row: 'output commits without the offset of its input',
-    file: 'src/client/consumer/run/output-committer.ts',
+    file: 'src/core/client/consumer/run/output-committer.ts',
     replace: 'if (state.ledger.isOrdered) break;',
     by: "if (task.state === 'handled') tasks.push(task);",
     ...caughtBy('transactions of run', REPEATS),
@@ -94,7 +94,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer does not rewind after an abort',
     row: '10 of 20 inputs are skipped',
-    file: 'src/client/consumer/transaction-input.ts',
+    file: 'src/core/client/consumer/transaction-input.ts',
     replace: 'else this.#positions.seek(state, start.offset, start.leaderEpoch);',
     by: '',
     ...caughtBy('transactions with sendOffsets', PASSES),
@@ -102,7 +102,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer omits a released partition from sendOffsets',
     row: '6 of 400 outputs commit twice',
-    file: 'src/client/consumer/transaction-input.ts',
+    file: 'src/core/client/consumer/transaction-input.ts',
     replace: 'if (!hasUncommitted && !(wasSoughtPast && sent === UNKNOWN)) return;',
     by: 'if (state) return;',
     ...caughtBy('transactions with sendOffsets', REPEATS),
@@ -110,7 +110,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumer output goes through the handle of an ended transaction',
     row: '19 committed outputs for 10 inputs',
-    file: 'src/client/producer/transactional-producer.ts',
+    file: 'src/core/client/producer/transactional-producer.ts',
     replace: 'this.#isOpen = false;',
     by: '',
     ...caughtBy('transactions with sendOffsets', REPEATS),

@@ -146,7 +146,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'single records: erased beyond the cut of a standby',
     row: 'a forced promotion undoes a redrive',
-    file: 'src/server/copies/copy-eraser.ts',
+    file: 'src/queues/copies/copy-eraser.ts',
     replace: 'if (!removal.isFinal(image)) return REASONS.standby;',
     by: '',
     scenario: 'scripted',
@@ -156,7 +156,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'single records: a whole batch is erased',
     row: 'a finished job can share its batch with unfinished ones',
-    file: 'src/storage/log/compaction/compactor.ts',
+    file: 'src/core/storage/log/compaction/compactor.ts',
     replace: '() => !unwanted.has(cursor.offset)',
     by: '() => false',
     scenario: 'queueErasure',

@@ -5,7 +5,7 @@ export const QUORUM_RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'recovery continues from a lost replica',
     row: 'quorum recovery',
-    file: 'src/server/quorum-recovery/recovered-image.ts',
+    file: 'src/core/server/quorum-recovery/recovered-image.ts',
     replace: '!lost.includes(id) && !image.isCorrupt(id, partition)',
     by: 'lost.length > 0 && !image.isCorrupt(id, partition)',
     scenario: 'quorumRecoveries',

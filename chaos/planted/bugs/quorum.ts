@@ -5,7 +5,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'vote not synced',
     row: 'double vote',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: "s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: true });",
     by: "s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: false });",
     scenario: 'votes',
@@ -15,7 +15,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'old epoch committed by counting',
     row: 'old-epoch commit (Raft figure 8)',
-    file: 'src/cluster/raft/commit.ts',
+    file: 'src/core/cluster/raft/commit.ts',
     replace: 'if (s.log.epochAt(index) !== s.epoch) return false;',
     by: '',
     scenario: 'elections',
@@ -25,7 +25,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'quorum leader counts what it has not synced',
     row: 'fsync before acknowledgement',
-    file: 'src/cluster/raft/commit.ts',
+    file: 'src/core/cluster/raft/commit.ts',
     replace: 'return s.log.syncedIndex;',
     by: 'return s.log.lastIndex;',
     scenario: 'votes',
@@ -34,7 +34,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'quorum follower answers before it synced',
     row: 'fsync before acknowledgement',
-    file: 'src/cluster/raft/follower.ts',
+    file: 'src/core/cluster/raft/follower.ts',
     replace: 's.reply(token, response, { afterSync });',
     by: 's.reply(token, response, { afterSync: false });',
     scenario: 'votes',
@@ -44,7 +44,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'quorum log not written again after a failed sync',
     row: 'failed fsync (ATC 20); found by the simulator, seed 7 of the long plans',
-    file: 'src/cluster/raft/wal-recovery.ts',
+    file: 'src/core/cluster/raft/wal-recovery.ts',
     replace: 'await file.write(lastPosition, [bytes.subarray(lastPosition, position)]);',
     by: '',
     scenario: 'failedRaftSyncs',
@@ -53,7 +53,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'nodes outside the quorum never join',
     row: 'found by the simulator, seed 7',
-    file: 'src/cluster/raft/core.ts',
+    file: 'src/core/cluster/raft/core.ts',
     replace: 'followReportedLeader(s, leader.id, nowMs);',
     by: 'armRetryTimer(s, nowMs);',
     scenario: 'short',
@@ -63,7 +63,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'leader stands again in its old epoch',
     row: 'same-epoch leadership (KAFKA-10527)',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: 's.setHardState(s.epoch + 1, s.self);',
     by: 'if (s.votedFor === undefined || keyOf(s.votedFor) !== keyOf(s.self)) s.setHardState(s.epoch + 1, s.self);',
     scenario: 'votes',
@@ -73,7 +73,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'completion of a truncated append',
     row: 'append ABA (etcd-io/raft)',
-    file: 'src/cluster/raft/log-view.ts',
+    file: 'src/core/cluster/raft/log-view.ts',
     replace: 'if (generation !== this.#generation) return;',
     by: '',
     scenario: 'slowWriters',
@@ -86,7 +86,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'vote without a look at the log',
     row: 'leader completeness (Raft 5.4.1)',
-    file: 'src/cluster/raft/log-view.ts',
+    file: 'src/core/cluster/raft/log-view.ts',
     replace:
       'return lastEpoch > this.lastEpoch || (lastEpoch === this.lastEpoch && lastIndex >= this.lastIndex);',
     by: 'return lastEpoch >= 0 && lastIndex >= 0;',
@@ -97,7 +97,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncated tail resurrected',
     row: 'truncated tail resurrected (etcd 22442)',
-    file: 'src/cluster/raft/wal-recovery.ts',
+    file: 'src/core/cluster/raft/wal-recovery.ts',
     replace: 'this.#entries.length = entry.index - this.#base.index - 1;\n    this.#entries.push(entry);',
     by: 'this.#entries[entry.index - this.#base.index - 1] = entry;',
     scenario: 'overwrites',
@@ -110,7 +110,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'snapshot labelled one entry too low',
     row: 'snapshot off by one (KAFKA-14618)',
-    file: 'src/cluster/raft/driver.ts',
+    file: 'src/core/cluster/raft/driver.ts',
     replace: 'const { index, epoch } = this.#applied;\n    if',
     by: 'const { epoch } = this.#applied;\n    const index = this.#applied.index - 1;\n    if',
     scenario: 'short',
@@ -123,7 +123,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'controller answers before the commit',
     row: 'acknowledged metadata is committed',
-    file: 'src/cluster/controller/controller.ts',
+    file: 'src/core/cluster/controller/controller.ts',
     replace: 'if (index <= term.applied.index) return Promise.resolve(reply(index));',
     by: 'return Promise.resolve(reply(index));',
     scenario: 'short',
@@ -132,7 +132,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'snapshot installed without its effect',
     row: 'non-atomic applied index (etcd 3.5)',
-    file: 'src/cluster/raft/driver.ts',
+    file: 'src/core/cluster/raft/driver.ts',
     replace: 'stateMachine.restore(effect.snapshot.index, effect.bytes);',
     by: '',
     scenario: 'lagging',
@@ -145,7 +145,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'log deleted past the snapshot',
     row: 'log deleted past the snapshot (KAFKA-14238)',
-    file: 'src/cluster/raft/snapshots.ts',
+    file: 'src/core/cluster/raft/snapshots.ts',
     replace: 'const base = Math.min(keepFrom, s.log.syncedIndex);',
     by: 'const base = s.log.syncedIndex;',
     scenario: 'short',
@@ -155,7 +155,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'leader without its majority stays',
     row: 'no check-quorum (KAFKA-15489)',
-    file: 'src/cluster/raft/leader.ts',
+    file: 'src/core/cluster/raft/leader.ts',
     replace: 'return reachedByMajority(contacts) + s.limits.checkQuorumMs;',
     by: 'return reachedByMajority(contacts) + Number.POSITIVE_INFINITY;',
     scenario: 'cutOff',
@@ -169,7 +169,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'pre-vote without a look at the log',
     row: 'pre-vote without the log check (ClickHouse 121252, Redpanda 30815)',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: '!hasLiveLeader(s, from, nowMs) &&\n    s.log.isUpToDate(request.lastIndex, request.lastEpoch);',
     by: '!hasLiveLeader(s, from, nowMs);',
     scenario: 'lagging',
@@ -179,7 +179,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'inherited brokers are never fenced',
     row: 'controller dies with a broker (KAFKA-18138)',
-    file: 'src/cluster/controller/brokers/brokers.ts',
+    file: 'src/core/cluster/controller/brokers/brokers.ts',
     replace:
       'for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);',
     by: 'for (const broker of options.image.brokers.values()) {\n      this.#sessions.touch(broker.id, broker.epoch);\n      this.#sessions.hold(broker.id);\n    }',
@@ -193,7 +193,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'stall of the controller taken for silence',
     row: 'overload fencing (KAFKA-15019), frozen broker (KAFKA-19586)',
-    file: 'src/cluster/controller/brokers/sessions.ts',
+    file: 'src/core/cluster/controller/brokers/sessions.ts',
     replace: 'Math.min(Math.max(0, nowMs - this.#tickedAtMs), this.#tickMsMax)',
     by: 'Math.max(0, nowMs - this.#tickedAtMs)',
     scenario: 'silence',
@@ -206,7 +206,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'handover refused while the leader is heard',
     row: 'pre-vote blocks leadership transfer (KAFKA-20895)',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: "s.role === 'follower' && s.leaderId === from.id) {",
     by: "s.role === 'follower' && !hasLiveLeader(s, s.self, nowMs)) {",
     scenario: 'stops',

@@ -5,7 +5,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'acknowledged before the ISR has it',
     row: 'acknowledged records are on all in-sync replicas',
-    file: 'src/storage/replication/partition-leader-core.ts',
+    file: 'src/core/storage/replication/partition-leader-core.ts',
     replace: 'get acknowledgedOffset(): number {\n    return this.#highWatermark;',
     by: 'get acknowledgedOffset(): number {\n    return this.#log.syncedOffset;',
     scenario: 'short',
@@ -14,7 +14,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncated to the high watermark',
     row: 'KIP-101',
-    file: 'src/storage/replication/partition.ts',
+    file: 'src/core/storage/replication/partition.ts',
     replace: 'const synced = followed.synced();',
     by: 'void log.truncateTo(log.highWatermark);\n    const synced = followed.synced();',
     scenario: 'failovers',
@@ -23,7 +23,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'high watermark of the old ISR',
     row: 'maximal ISR (KIP-497)',
-    file: 'src/storage/replication/partition-leader-core.ts',
+    file: 'src/core/storage/replication/partition-leader-core.ts',
     replace: 'const counted = this.#isr.maximal;',
     by: 'const counted = this.#isr.committed;',
     scenario: 'stalledJoiners',
@@ -32,7 +32,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'leader counts what it has not synced',
     row: 'fsync before acknowledgement',
-    file: 'src/storage/replication/partition-leader-core.ts',
+    file: 'src/core/storage/replication/partition-leader-core.ts',
     replace: 'let offset = this.#log.syncedOffset;',
     by: 'let offset = this.#log.logEndOffset;',
     scenario: 'short',
@@ -45,7 +45,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'follower fetches before it synced',
     row: 'fsync before acknowledgement',
-    file: 'src/storage/replication/replica-fetcher.ts',
+    file: 'src/core/storage/replication/replica-fetcher.ts',
     replace: 'if (synced) await synced;',
     by: '',
     scenario: 'short',
@@ -54,7 +54,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'deposed leader fetches before it synced',
     row: 'found by the simulator, seed 11',
-    file: 'src/storage/replication/partition.ts',
+    file: 'src/core/storage/replication/partition.ts',
     replace: 'const synced = followed.synced();',
     by: 'const synced = undefined as Promise<void> | undefined;',
     scenario: 'failovers',
@@ -67,7 +67,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'fenced replica joins the ISR',
     row: 'KIP-841',
-    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
+    file: 'src/core/cluster/controller/partitions/in-sync-replicas.ts',
     replace: 'if (!image.isActive(member.brokerId) || image.isCorrupt(',
     by: 'if (image.isCorrupt(',
     scenario: 'joining',
@@ -81,7 +81,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'repeated batch appended again',
     row: 'idempotence lost on failover',
-    file: 'src/storage/log/producers/producer-states.ts',
+    file: 'src/core/storage/log/producers/producer-states.ts',
     replace: 'if (repeated !== undefined) return repeated;',
     by: 'if (repeated !== undefined) return undefined;',
     scenario: 'failovers',
@@ -91,7 +91,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumers read beyond the high watermark',
     row: 'reads bounded by the high watermark',
-    file: 'src/storage/replication/partition-reader.ts',
+    file: 'src/core/storage/replication/partition-reader.ts',
     replace: "return reader === 'read_committed' ? this.#log.lastStableOffset : this.#log.highWatermark;",
     by: 'return this.#log.logEndOffset;',
     scenario: 'failovers',
@@ -104,7 +104,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'agreement by offset alone',
     row: 'KIP-279 (KAFKA-6361, 7164, 10706)',
-    file: 'src/storage/replication/divergence.ts',
+    file: 'src/core/storage/replication/divergence.ts',
     replace: 'const agrees = known.epoch === lastFetchedEpoch && known.endOffset >= fetchOffset;',
     by: 'const agrees = known.endOffset >= fetchOffset;',
     scenario: 'skippedEpochs',
@@ -113,7 +113,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncation skipped',
     row: 'KIP-101',
-    file: 'src/storage/replication/partition-follower-core.ts',
+    file: 'src/core/storage/replication/partition-follower-core.ts',
     replace: 'if (response.divergingEpoch.epoch >= 0) {',
     by: 'if (response.divergingEpoch.epoch >= 1000) {',
     scenario: 'failovers',
@@ -126,7 +126,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'metadata of the same epoch clears the pending ISR',
     row: 'KAFKA-12686, 13254',
-    file: 'src/storage/replication/isr-state.ts',
+    file: 'src/core/storage/replication/isr-state.ts',
     replace: 'if (partitionEpoch <= this.#partitionEpoch) return false;',
     by: 'if (partitionEpoch < this.#partitionEpoch) return false;',
     scenario: 'overtaken',
@@ -139,7 +139,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'unanswered expansion given up',
     row: 'maximal ISR (KIP-497)',
-    file: 'src/storage/replication/isr-state.ts',
+    file: 'src/core/storage/replication/isr-state.ts',
     replace: 'if (pending.uncertain && pending.added.length > 0) {',
     by: 'if (pending.attempts < 0) {',
     scenario: 'lateExpansions',
@@ -152,7 +152,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'expansion given up is not fenced',
     row: 'found by the simulator, seed 2 of lateExpansions',
-    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
+    file: 'src/core/cluster/controller/partitions/in-sync-replicas.ts',
     replace:
       '?? fenceChanges(partition);\n  changes.set(partition, change);\n  return successResponse(change);',
     by: ';\n  if (change) changes.set(partition, change);\n  return successResponse(change ?? partition);',
@@ -166,7 +166,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'committed below min.insync.replicas',
     row: 'KIP-966, last replica standing',
-    file: 'src/storage/replication/partition-leader-core.ts',
+    file: 'src/core/storage/replication/partition-leader-core.ts',
     replace: 'if (!this.hasEnoughReplicas) return false;',
     by: '',
     scenario: 'joining',
@@ -179,7 +179,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'restarted replica stays in the ISR',
     row: 'KAFKA-18106',
-    file: 'src/cluster/controller/brokers/brokers.ts',
+    file: 'src/core/cluster/controller/brokers/brokers.ts',
     replace: 'if (before) leaveRestarted(draft, brokerId, lossOf(before, request));',
     by: '',
     scenario: 'late',
@@ -192,7 +192,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'fetch of an earlier incarnation counts',
     row: 'stale broker epoch (KIP-903)',
-    file: 'src/cluster/controller/partitions/in-sync-replicas.ts',
+    file: 'src/core/cluster/controller/partitions/in-sync-replicas.ts',
     replace:
       'return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;',
     by: 'return true;',
@@ -206,7 +206,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'members of the ISR trusted before they fetch',
     row: 'replica removed and added back in one metadata update',
-    file: 'src/storage/replication/partition-leader-core.ts',
+    file: 'src/core/storage/replication/partition-leader-core.ts',
     replace: 'fetchOffset: -1,\n    lastFetchMs: NEVER,',
     by: 'fetchOffset: lastCaughtUpMs === NEVER ? -1 : Number.MAX_SAFE_INTEGER,\n    lastFetchMs: NEVER,',
     scenario: 'failovers',
@@ -219,7 +219,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'producers forgotten in a restart',
     row: 'idempotence lost on failover (KIP-360)',
-    file: 'src/storage/log/recovery/log-recovery.ts',
+    file: 'src/core/storage/log/recovery/log-recovery.ts',
     replace: 'state.noteProducer(segment, header, bytes, this.#nowWallMs);',
     by: '',
     scenario: 'failovers',
@@ -229,7 +229,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'sequence gap accepted',
     row: 'idempotence lost on failover',
-    file: 'src/storage/log/producers/producer-states.ts',
+    file: 'src/core/storage/log/producers/producer-states.ts',
     replace: 'if (baseSequence !== expected) {',
     by: 'if (baseSequence < expected) {',
     scenario: 'gaps',
@@ -242,7 +242,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'high watermark of a diverging answer',
     row: 'KAFKA-14704',
-    file: 'src/storage/replication/partition-follower.ts',
+    file: 'src/core/storage/replication/partition-follower.ts',
     replace: 'else await this.#log.truncateTo(action.offset);',
     by: 'else {\n        await this.#log.truncateTo(action.offset);\n        this.#log.setHighWatermark(Math.max(this.#log.highWatermark, Math.min(response.highWatermark, this.#log.logEndOffset)));\n      }',
     scenario: 'alternating',
@@ -255,7 +255,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'latest offset of a new leader not awaited',
     row: 'KIP-207',
-    file: 'src/storage/replication/partition-reader.ts',
+    file: 'src/core/storage/replication/partition-reader.ts',
     replace: 'if (timestamp === LATEST_TIMESTAMP) {',
     by: "if (timestamp === LATEST_TIMESTAMP) return this.#listed('NONE', log.highWatermark, -1, log.epochAt(log.highWatermark - 1));\n{",
     scenario: 'laggingEnds',
@@ -264,7 +264,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'retention beyond the high watermark',
     row: 'log start (KAFKA-9491, 5634, 6975, 7104)',
-    file: 'src/storage/log/retention/retention.ts',
+    file: 'src/core/storage/log/retention/retention.ts',
     replace: 'segment.endOffset <= highWatermark && segment.sizeBytes > 0',
     by: 'segment.sizeBytes > 0',
     scenario: 'retention',
@@ -277,7 +277,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncated log read on',
     row: 'offset reset after truncation (KIP-320)',
-    file: 'src/client/consumer/fetch-positions.ts',
+    file: 'src/core/client/consumer/fetch-positions.ts',
     replace: 'this.#onTruncation(error);',
     by: 'void error;',
     scenario: 'unsynced',
@@ -290,7 +290,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'unsynced copies trusted after a loss of power',
     row: 'KIP-966, last replica standing',
-    file: 'src/cluster/controller/partitions/partitions.ts',
+    file: 'src/core/cluster/controller/partitions/partitions.ts',
     replace: "return loss === 'unsynced' ? topic.config.flush === 'os' && !isSole : loss === 'all';",
     by: "return loss === 'all';",
     scenario: 'unsynced',
@@ -303,7 +303,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'moved to a replica that lags',
     row: 'a reassignment completes before all target replicas are in sync (KIP-455)',
-    file: 'src/cluster/controller/partitions/partition-change.ts',
+    file: 'src/core/cluster/controller/partitions/partition-change.ts',
     replace: 'if (!target.every((id) => isr.includes(id))) return partition;',
     by: 'if (!target.some((id) => isr.includes(id))) return partition;',
     scenario: 'moves',
@@ -316,7 +316,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'drained node still leads',
     row: 'a reassigned replica keeps serving',
-    file: 'src/server/partitions/assignments.ts',
+    file: 'src/core/server/partitions/assignments.ts',
     replace: 'if (!before) return [];',
     by: 'return [];',
     scenario: 'moves',
@@ -325,7 +325,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'fenced leader acknowledges',
     row: 'a stopping or isolated leader keeps serving (KAFKA-14296)',
-    file: 'src/storage/replication/partition.ts',
+    file: 'src/core/storage/replication/partition.ts',
     replace: 'if (leader !== this.#host.nodeId) this.waiters.abandonChanges();',
     by: 'this.waiters.commits.reach(Number.MAX_SAFE_INTEGER);',
     scenario: 'deposed',
@@ -338,7 +338,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'roles taken by the registration of the process before',
     row: 'same-epoch partition leadership (KAFKA-10527)',
-    file: 'src/server/partitions/replica-roles.ts',
+    file: 'src/core/server/partitions/replica-roles.ts',
     replace: 'if (registered?.incarnationId !== incarnationId) return;',
     by: 'if (!registered) return;',
     scenario: 'stops',

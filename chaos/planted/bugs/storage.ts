@@ -5,7 +5,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'log not synced',
     row: 'durability is the default',
-    file: 'src/storage/log/files/file-helpers.ts',
+    file: 'src/core/storage/log/files/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: 'await file.write(position, parts);',
     scenario: 'short',
@@ -14,7 +14,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'padding left in a closed segment',
     row: 'direct writes',
-    file: 'src/storage/log/writing/log-writer.ts',
+    file: 'src/core/storage/log/writing/log-writer.ts',
     replace:
       'await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));\n    this.#padding = undefined;',
     by: 'this.#padding = undefined;',
@@ -28,7 +28,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'cached batch does not hold the slab of its message',
     row: 'use after free',
-    file: 'src/storage/log/reading/tail-cache.ts',
+    file: 'src/core/storage/log/reading/tail-cache.ts',
     replace: 'const held = this.#budget.slabs.hold(bytes);',
     by: 'const held = undefined;',
     scenario: 'short',
@@ -38,7 +38,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'fetched batch does not hold the slab of its message',
     row: 'use after free',
-    file: 'src/storage/log/reading/tail-cache.ts',
+    file: 'src/core/storage/log/reading/tail-cache.ts',
     replace: 'return (held && this.#budget.slabs.hold(held)) ?? bytes;',
     by: 'return held ?? bytes;',
     scenario: 'short',
@@ -47,7 +47,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'slab given back before its records are sent',
     row: 'use after free',
-    file: 'src/transport/rpc/rpc-connection.ts',
+    file: 'src/core/transport/rpc/rpc-connection.ts',
     replace: 'this.#connection.send(outcome, onSent, !this.isClient);',
     by: 'this.#connection.send(outcome); onSent?.();',
     scenario: 'short',
@@ -57,7 +57,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sync that found no room taken for late',
     row: 'failed fsync (PostgreSQL 2018, ATC 20)',
-    file: 'src/storage/log/writing/log-writer.ts',
+    file: 'src/core/storage/log/writing/log-writer.ts',
     replace: 'if (segment.mustRewrite) await this.#rewrite(segment);',
     by: '',
     scenario: 'fullSyncs',
@@ -66,7 +66,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of the data folder not synced',
     row: 'found by the simulator, seed 1',
-    file: 'src/server/membership/identity.ts',
+    file: 'src/core/server/membership/identity.ts',
     replace: 'await disk.syncDir(parentOf(dir));',
     by: '',
     scenario: 'short',
@@ -75,7 +75,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'quorum log not synced',
     row: 'durability is the default',
-    file: 'src/cluster/raft/storage.ts',
+    file: 'src/core/cluster/raft/storage.ts',
     replace: 'await file.writeDurably(meta.sizeBytes, [frame]);',
     by: 'await file.write(meta.sizeBytes, [frame]);',
     scenario: 'votes',
@@ -88,7 +88,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of a quorum file not synced',
     row: 'unsynced rename (KAFKA-16541, 9892)',
-    file: 'src/cluster/raft/storage.ts',
+    file: 'src/core/cluster/raft/storage.ts',
     replace: 'if (isNew) await this.#options.disk.syncDir(this.#options.dir);',
     by: '',
     scenario: 'votes',
@@ -101,7 +101,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of a segment not synced',
     row: 'unsynced rename (KAFKA-16541, 9892)',
-    file: 'src/storage/log/writing/log-writer.ts',
+    file: 'src/core/storage/log/writing/log-writer.ts',
     replace: '      await this.#files.syncDirectory();\n      segment.created = true;',
     by: '      segment.created = true;',
     scenario: 'short',
@@ -114,7 +114,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'mark of a clean stop stays',
     row: 'stale clean shutdown marker',
-    file: 'src/storage/log/recovery/stop-marks.ts',
+    file: 'src/core/storage/log/recovery/stop-marks.ts',
     replace: 'if (marks.isClean) {',
     by: 'if (marks.isClean && disk === undefined) {',
     scenario: 'marks',
@@ -127,7 +127,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sync that failed at a start forgotten',
     row: 'found by the simulator, seed 6011778',
-    file: 'src/storage/log/log-directory.ts',
+    file: 'src/core/storage/log/log-directory.ts',
     replace: 'if (!isDiskFull(error)) await marks.failed().catch(() => {});',
     by: '',
     scenario: 'failingStarts',
@@ -140,7 +140,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'torn tail taken for whole',
     row: 'torn and reordered writes',
-    file: 'src/storage/log/recovery/batch-scan.ts',
+    file: 'src/core/storage/log/recovery/batch-scan.ts',
     replace: 'return { header: verifyBatch(bytes, position) };',
     by: 'return { header: readBatchHeader(bytes, position) };',
     scenario: 'torn',
@@ -149,7 +149,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'logs removed by old metadata',
     row: 'orphan clean-up (NATS 7556)',
-    file: 'src/server/partitions/replica-roles.ts',
+    file: 'src/core/server/partitions/replica-roles.ts',
     replace: 'if (registered?.incarnationId !== incarnationId) return;',
     // It deletes the logs itself, because `ReplicaManager` also keeps them until the process has registered.
     by: `if (registered?.incarnationId !== incarnationId) {
@@ -164,7 +164,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/storage/log/recovery/batch-scan.ts',
+    file: 'src/core/storage/log/recovery/batch-scan.ts',
     replace: "return { verdict: 'corrupt', reason };\n}",
     by: "return { verdict: 'torn', reason };\n}",
     scenario: 'rot',
@@ -177,7 +177,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage below the checkpoint taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/storage/log/recovery/batch-scan.ts',
+    file: 'src/core/storage/log/recovery/batch-scan.ts',
     replace: 'if (corruption.offset < corruption.recoveryPoint) {',
     by: 'if (corruption.offset < 0) {',
     scenario: 'rottenTails',
@@ -190,7 +190,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage of the quorum log taken for a torn tail',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/cluster/raft/wal-recovery.ts',
+    file: 'src/core/cluster/raft/wal-recovery.ts',
     replace: 'isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, sequence, position);',
     by: 'true;',
     scenario: 'rot',
@@ -200,7 +200,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'bit rot taken for a torn tail after a power loss',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/storage/log/recovery/batch-scan.ts',
+    file: 'src/core/storage/log/recovery/batch-scan.ts',
     replace: 'corruption.pageCacheLost && corruption.unwrittenSector',
     by: 'corruption.pageCacheLost',
     scenario: 'rottenTails',
@@ -210,7 +210,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'valid zeros taken for an unwritten sector',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/protocol/bytes/torn-checksum.ts',
+    file: 'src/core/protocol/bytes/torn-checksum.ts',
     replace: 'return !changes.some(({ mask }) => isCredible(mask));',
     by: 'return true;',
     scenario: 'rottenTails',
@@ -220,7 +220,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'bit rot in the last journal frame taken for a torn write',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/storage/log/journal/frames.ts',
+    file: 'src/core/storage/log/journal/frames.ts',
     replace: 'entry.isCorrupt && isEntryTorn(entry, holesFrom(holes, at))',
     by: 'entry.isCorrupt',
     scenario: 'rottenTails',
@@ -230,7 +230,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sectors of the quorum log left unmarked',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/cluster/raft/wal-format.ts',
+    file: 'src/core/cluster/raft/wal-format.ts',
     replace: '.set(MARK, at);',
     by: '.set(before === 0 ? MARK : [0, 0], at);',
     scenario: 'rottenTails',
@@ -243,7 +243,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damaged replica is never rebuilt',
     row: 'corruption on several replicas',
-    file: 'src/storage/replication/partition.ts',
+    file: 'src/core/storage/replication/partition.ts',
     replace: '  #goOffline(): void {\n',
     by: '  #goOffline(): void {\n    if (this.#log) return;\n',
     scenario: 'rot',
@@ -256,7 +256,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment checkpoint without its leader epochs',
     row: 'recovery skips state that only a scan rebuilds',
-    file: 'src/storage/log/recovery/log-recovery.ts',
+    file: 'src/core/storage/log/recovery/log-recovery.ts',
     replace: 'state.epochs = new LeaderEpochs(checkpoint.epochs);',
     by: '',
     scenario: 'failovers',
@@ -265,7 +265,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'old segments are never read again',
     row: 'silent corruption (FAST 08)',
-    file: 'src/storage/log/corruption/log-scrub.ts',
+    file: 'src/core/storage/log/corruption/log-scrub.ts',
     replace: 'await this.#check(segment, walk);',
     by: '',
     scenario: 'oldRot',
@@ -278,7 +278,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'write on a full disk taken for whole',
     row: 'full disk, short writev',
-    file: 'src/storage/log/files/file-helpers.ts',
+    file: 'src/core/storage/log/files/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: "await file.writeDurably(position, parts).catch((error: { code?: string }) => {\n        if (error.code !== 'ENOSPC') throw error;\n      });",
     scenario: 'fullDisks',
@@ -291,7 +291,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'loss of power not noted before it is told',
     row: 'found by the simulator, seed 40100',
-    file: 'src/storage/log/recovery/stop-marks.ts',
+    file: 'src/core/storage/log/recovery/stop-marks.ts',
     replace:
       'if (!marks.nothingLost && !marks.#isLossUnreported) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);',
     by: '',

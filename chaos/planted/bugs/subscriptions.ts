@@ -5,7 +5,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber resumes at the end after a failover',
     row: 'a position of an earlier leader epoch is validated, not reset (KIP-320)',
-    file: 'src/server/subscriptions/replay.ts',
+    file: 'src/live/subscriptions/replay.ts',
     replace: 'const isAtEnd =',
     by: 'const isAtEnd = (leaderEpoch >= 0 && leaderEpoch < end.leaderEpoch) ||',
     scenario: 'subscriberFailovers',
@@ -15,7 +15,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber goes live before its indexed load has ended',
     row: 'live records continue at the offset that the load has reached',
-    file: 'src/server/subscriptions/lookups.ts',
+    file: 'src/live/subscriptions/lookups.ts',
     replace: 'if (sent) cursor.position = positionAfter(sent);',
     by: 'if (sent) cursor.position = { offset: page.endOffset, leaderEpoch: page.endLeaderEpoch };',
     scenario: 'subscriberFailovers',
@@ -25,7 +25,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber key matched as a prefix',
     row: 'user-1 never matches user-12',
-    file: 'src/server/subscriptions/filter-index.ts',
+    file: 'src/live/subscriptions/filter-index.ts',
     replace: 'prefixes: filter.prefixes,',
     by: 'prefixes: [...filter.prefixes, ...filter.keys],',
     scenario: 'subscriberFailovers',
@@ -35,7 +35,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber credit never returned by a consumer',
     row: 'credit-based flow control',
-    file: 'src/client/consumer/push-receiver.ts',
+    file: 'src/core/client/consumer/push-receiver.ts',
     replace: 'stream.grant(owedBytes);',
     by: '',
     scenario: 'subscriberFailovers',
@@ -45,7 +45,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber receives aborted batches',
     row: 'read_committed (KIP-98)',
-    file: 'src/server/subscriptions/chunk.ts',
+    file: 'src/live/subscriptions/chunk.ts',
     replace: '!aborted.has(header) && ',
     by: '',
     scenario: 'subscriberFailovers',
@@ -55,7 +55,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber credit never returned by client.subscribe',
     row: 'credit-based flow control',
-    file: 'src/client/live/subscription.ts',
+    file: 'src/live/client/subscription.ts',
     replace: 'attempt.stream?.grant(attempt.owedBytes);',
     by: '',
     scenario: 'subscriberBacklogs',
@@ -65,7 +65,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber table not told that retention has deleted its keys',
     row: 'retention of a followed topic',
-    file: 'src/server/subscriptions/service.ts',
+    file: 'src/live/subscriptions/service.ts',
     replace: 'if (hasExpired) topic.reportExpiry(subscription);',
     by: '',
     scenario: 'retention',

@@ -5,7 +5,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: upload of a deposed leader accepted',
     row: 'an entry is checked against the leader epoch (KIP-405)',
-    file: 'src/cluster/controller/partitions/remote-logs.ts',
+    file: 'src/core/cluster/controller/partitions/remote-logs.ts',
     replace: 'request.leaderEpoch !== current.leaderEpoch',
     by: 'false',
     scenario: 'tierHandovers',
@@ -15,7 +15,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: object names repeat',
     row: 'a late upload must not replace a committed one',
-    file: 'src/storage/tiering/object-names.ts',
+    file: 'src/core/storage/tiering/object-names.ts',
     replace: 'random.bytes(6)',
     by: 'new Uint8Array(6)',
     scenario: 'tierFailovers',
@@ -25,7 +25,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: upload waits for a local segment boundary',
     row: 'replicas roll at different offsets (Redpanda #1784)',
-    file: 'src/storage/log/tiers/log-tiers.ts',
+    file: 'src/core/storage/log/tiers/log-tiers.ts',
     replace: 'get continuesRemote(): boolean {',
     by: 'get continuesRemote(): boolean { if (!this.#state.segments.some((each) => each.baseOffset === this.remote?.endOffset)) return false;',
     scenario: 'tierFailovers',
@@ -35,7 +35,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: sweep deletes uploads under way',
     row: 'an object is an orphan only once it cannot be committed',
-    file: 'src/storage/tiering/sweeper.ts',
+    file: 'src/core/storage/tiering/sweeper.ts',
     replace: 'if (beginIndex >= state.fenceIndex) return false;',
     by: 'if (beginIndex > host.image().index) return false;',
     scenario: 'tierFailovers',
@@ -45,7 +45,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: objects of a deleted topic kept',
     row: 'orphans are swept',
-    file: 'src/storage/tiering/sweeper.ts',
+    file: 'src/core/storage/tiering/sweeper.ts',
     replace: 'return beginIndex <= image.index;',
     by: 'return false;',
     scenario: 'tierLifecycle',
@@ -55,7 +55,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: manifest committed before it is stored',
     row: 'the bucket lags behind the metadata (Redpanda #8959)',
-    file: 'src/storage/tiering/manifests.ts',
+    file: 'src/core/storage/tiering/manifests.ts',
     replace: 'await this.#store.put(nameOf(prefix, manifest), bytes, { signal: this.#signal });',
     by: 'this.#store.put(nameOf(prefix, manifest), bytes).catch(() => {});',
     scenario: 'tierFailovers',
@@ -65,7 +65,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: aborted transactions taken from the local log',
     row: 'Redpanda #7819',
-    file: 'src/storage/log/tiers/log-tiers.ts',
+    file: 'src/core/storage/log/tiers/log-tiers.ts',
     replace: 'if (remote) return this.#abortedAcrossTiers(remote, fromOffset, toOffset);',
     by: 'if (remote) return this.#reader.abortedBetween(this.#state.logStartOffset, toOffset);',
     scenario: 'tierTransactions',
@@ -74,7 +74,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: open transactions uploaded',
     row: 'the marker may lie in a later segment (KIP-405)',
-    file: 'src/storage/tiering/partition-uploader.ts',
+    file: 'src/core/storage/tiering/partition-uploader.ts',
     replace: 'log.lastStableOffset',
     by: 'log.highWatermark',
     scenario: 'tierTransactions',
@@ -83,7 +83,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: new replica lacks the producers of uploaded records',
     row: 'KIP-405',
-    file: 'src/storage/log/partition-log.ts',
+    file: 'src/core/storage/log/partition-log.ts',
     replace: 'producerSnapshot(offset = this.localLogStartOffset)',
     by: 'producerSnapshot(offset = this.logStartOffset)',
     scenario: 'tierMoves',
@@ -94,7 +94,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: new replica lacks the epochs of uploaded records',
     row: 'KIP-405',
-    file: 'src/storage/log/partition-log.ts',
+    file: 'src/core/storage/log/partition-log.ts',
     replace: 'remoteEpochs.length > 0',
     by: 'false',
     scenario: 'tierMoves',
@@ -105,7 +105,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: retention by size counts both tiers',
     row: 'KAFKA-20732',
-    file: 'src/storage/tiering/partition-uploader.ts',
+    file: 'src/core/storage/tiering/partition-uploader.ts',
     replace: 'await log.tiers.bytesFrom(state.endOffset)',
     by: 'log.sizeBytes',
     scenario: 'tierRetention',
@@ -115,7 +115,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: search by time ignores the log start',
     row: 'Redpanda #18097',
-    file: 'src/storage/log/tiers/log-tiers.ts',
+    file: 'src/core/storage/log/tiers/log-tiers.ts',
     replace: 'remote.offsetForTimestamp(timestamp, from, localStart));',
     by: 'remote.offsetForTimestamp(timestamp, 0, localStart)); if (found) return found;',
     scenario: 'tierRetention',
@@ -126,7 +126,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: uploads stop after everything was deleted',
     row: 'Redpanda #8945 and #26052',
-    file: 'src/storage/tiering/partition-uploader.ts',
+    file: 'src/core/storage/tiering/partition-uploader.ts',
     replace: 'const fromOffset = remote.endOffset;',
     by: 'const fromOffset = remote.endOffset; if (fromOffset > 0 && remote.sizeBytes === 0) return false;',
     scenario: 'tierRetention',
@@ -136,7 +136,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: segment with the log start swept',
     row: 'DeleteRecords can end inside a segment',
-    file: 'src/storage/tiering/entry-tree.ts',
+    file: 'src/core/storage/tiering/entry-tree.ts',
     replace: '!entry || entry.endOffset <= startOffset',
     by: '!entry || entry.baseOffset < startOffset',
     scenario: 'tierRetention',
@@ -146,7 +146,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: future timestamps keep local segments',
     row: 'KAFKA-20609',
-    file: 'src/storage/log/tiers/log-tiers.ts',
+    file: 'src/core/storage/log/tiers/log-tiers.ts',
     replace: 'timestampAfterMaxMs: 0,',
     by: '',
     scenario: 'tierFailovers',
@@ -157,7 +157,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: unclean leader ignores uploaded records',
     row: 'uploaded offsets are never reused',
-    file: 'src/storage/replication/partition.ts',
+    file: 'src/core/storage/replication/partition.ts',
     replace: 'this.#log.tiers.lacksRemoteEnd',
     by: 'false',
     scenario: 'tierUncleanElections',
@@ -167,7 +167,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: local retention ignores the upload',
     row: 'nothing is deleted while the store is down (KIP-405)',
-    file: 'src/storage/log/tiers/log-tiers.ts',
+    file: 'src/core/storage/log/tiers/log-tiers.ts',
     replace: 'remote && this.continuesRemote ? remote.endOffset : 0',
     by: 'Number.POSITIVE_INFINITY',
     scenario: 'tierFailovers',
@@ -177,7 +177,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
   {
     name: 'tiers: quiet partition never uploaded',
     row: 'a segment may stay open for days',
-    file: 'src/storage/tiering/partition-uploader.ts',
+    file: 'src/core/storage/tiering/partition-uploader.ts',
     replace: 'this.lagMs >= this.#context.host.limits.tieredUploadIntervalMs',
     by: 'false',
     scenario: 'tierFailovers',

@@ -74,7 +74,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked job in the model is completed by a handler that has lost its lock',
     row: 'a handler that returns after its signal does not complete its job',
-    file: 'src/client/queue/workers/delivery-reporter.ts',
+    file: 'src/queues/client/workers/delivery-reporter.ts',
     replace: 'if (delivery.error) await tracked.release();',
     by: 'if (false);',
     scenario: 'jobModel',

@@ -13,7 +13,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'pending offsets lost on a fail-over',
     row: 'offsets commit with the transaction (KIP-98)',
-    file: 'src/cluster/coordinator/transactions/coordinator.ts',
+    file: 'src/core/cluster/coordinator/transactions/coordinator.ts',
     replace: APPENDED,
     by: unawaited(PENDING),
     scenario: 'lostDecisions',
@@ -22,7 +22,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'decision lost on a fail-over',
     row: 'an outcome is committed before the response (KIP-98)',
-    file: 'src/cluster/coordinator/transactions/coordinator.ts',
+    file: 'src/core/cluster/coordinator/transactions/coordinator.ts',
     replace: APPENDED,
     by: unawaited(DECIDED),
     scenario: 'lostDecisions',
@@ -31,7 +31,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'decided transactions forgotten by the next coordinator',
     row: 'every commit or abort gets its markers (KIP-98)',
-    file: 'src/cluster/coordinator/transactions/coordinator.ts',
+    file: 'src/core/cluster/coordinator/transactions/coordinator.ts',
     replace: 'if (isPrepared(transaction)) term.markers.add(transaction);',
     by: '',
     scenario,
@@ -40,7 +40,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'pending offsets shown as committed',
     row: 'unstable offsets (KIP-447)',
-    file: 'src/cluster/coordinator/offsets.ts',
+    file: 'src/core/cluster/coordinator/offsets.ts',
     replace: `const isUnstable = isPending(partitionIndex);
       const found = isUnstable ? undefined : group?.offsets.get(id)?.get(partitionIndex);`,
     by: `const isUnstable = false;
@@ -52,7 +52,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'committed offsets told while newer ones are pending',
     row: 'unstable offsets (KIP-447)',
-    file: 'src/cluster/coordinator/offsets.ts',
+    file: 'src/core/cluster/coordinator/offsets.ts',
     replace: 'const isUnstable = isPending(partitionIndex);',
     by: 'const isUnstable = false;',
     scenario: 'openLeavers',
@@ -61,7 +61,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'offsets applied on abort',
     row: 'offsets commit with the transaction (KIP-98)',
-    file: 'src/cluster/metadata/sections/groups.ts',
+    file: 'src/core/cluster/metadata/sections/groups.ts',
     replace: 'return isCommitted ? commitOffsets(ended,',
     by: 'return pending ? commitOffsets(ended,',
     scenario,
@@ -70,7 +70,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'marker written twice',
     row: 'markers are idempotent (KIP-890)',
-    file: 'src/storage/log/producers/producer-states.ts',
+    file: 'src/core/storage/log/producers/producer-states.ts',
     replace: 'return !isWritten;',
     by: 'return true;',
     scenario: 'repeatedMarkers',
@@ -79,7 +79,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'last stable offset past an open transaction',
     row: 'last stable offset (KIP-98)',
-    file: 'src/storage/log/log-state.ts',
+    file: 'src/core/storage/log/log-state.ts',
     replace: 'return Math.max(Math.min(producers.unstableOffset, highWatermark), logStartOffset);',
     by: 'return Math.max(producers.size < 0 ? 0 : highWatermark, logStartOffset);',
     scenario,
@@ -92,7 +92,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'epoch not raised by a timeout',
     row: 'zombies are fenced (KIP-98, KIP-890)',
-    file: 'src/cluster/coordinator/transactions/end-transaction.ts',
+    file: 'src/core/cluster/coordinator/transactions/end-transaction.ts',
     replace: `const marker = { producerId, producerEpoch: producerEpoch + 1 };
   const changes = { ...marker, marker, previous, transactionVersion: RAISES_EPOCH };`,
     by: `const marker = { producerId, producerEpoch };
@@ -107,7 +107,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'aborted transactions forgotten in a restart',
     row: 'aborted index (KIP-98)',
-    file: 'src/storage/log/reading/log-reader.ts',
+    file: 'src/core/storage/log/reading/log-reader.ts',
     replace: 'return { aborted: [...aborted], openOffset: openOffsetOf(producers) };',
     by: 'return { aborted: aborted.slice(aborted.length), openOffset: openOffsetOf(producers) };',
     scenario,
@@ -116,7 +116,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'late write after the marker',
     row: 'hanging transaction (KIP-890)',
-    file: 'src/storage/log/producers/producer-states.ts',
+    file: 'src/core/storage/log/producers/producer-states.ts',
     replace: 'checkTransaction(header, entry, verification);',
     by: '',
     scenario: 'lateTransactions',

@@ -5,7 +5,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'level raised without the silent',
     row: 'rolling upgrade',
-    file: 'src/cluster/controller/feature-levels.ts',
+    file: 'src/core/cluster/controller/feature-levels.ts',
     replace: 'this.#versions.get(id) ?? before));',
     by: 'this.#versions.get(id) ?? Number.POSITIVE_INFINITY));',
     scenario: 'upgrades',
@@ -19,7 +19,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'new controller never asks what nodes read',
     row: 'rolling upgrade',
-    file: 'src/cluster/controller/brokers/brokers.ts',
+    file: 'src/core/cluster/controller/brokers/brokers.ts',
     replace: 'this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);',
     by: '',
     scenario: 'upgrades',
@@ -32,7 +32,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters named to older releases',
     row: 'rolling upgrade',
-    file: 'src/cluster/raft/state.ts',
+    file: 'src/core/cluster/raft/state.ts',
     replace: 'return this.featureLevel >= FEATURE_LEVEL.voterSets;',
     by: 'return this.featureLevel >= 0 && FEATURE_LEVEL.voterSets > 0;',
     scenario: 'upgrades',

@@ -17,7 +17,7 @@ export const VALUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sent value loses its union branch while the schema loads',
     row: 'a new producer forwards a decoded Refunded event of an Avro union as Paid',
-    file: 'src/client/producer/held-value.ts',
+    file: 'src/core/client/producer/held-value.ts',
     replace: "if (mark) add('mark', mark, false);",
     by: '',
     // A value without its branch is ambiguous, so the producer rejects it.
@@ -26,7 +26,7 @@ export const VALUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sent value of a class is not copied while the schema loads',
     row: 'an instance that is reused for 1 to 5 arrives as 5, 5, 5, 5, 5',
-    file: 'src/client/producer/held-value.ts',
+    file: 'src/core/client/producer/held-value.ts',
     replace: 'const isInstance = !isPlainObject(value) && !isArray;',
     by: 'const isInstance = !isPlainObject(value) && !isArray; if (isInstance) return [];',
     ...caughtBy('AssertionError: sent'),

@@ -8,7 +8,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed over an open change',
     row: 'single-server membership',
-    file: 'src/cluster/raft/voter-changes.ts',
+    file: 'src/core/cluster/raft/voter-changes.ts',
     replace: "if (s.log.voterSetIndex > s.commitIndex) return 'changePending';",
     by: '',
     scenario: 'voters',
@@ -18,7 +18,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'removed leader counts itself',
     row: 'leader outside the voters (KAFKA-16530)',
-    file: 'src/cluster/raft/commit.ts',
+    file: 'src/core/cluster/raft/commit.ts',
     replace: 'const matches = s.voters.map((voter) =>',
     by: 'const matches = (s.isVoter ? s.voters : [s.self, ...s.voters.slice(1)]).map((voter) =>',
     ...planted,
@@ -26,7 +26,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'removed leader stays',
     row: 'leader outside the voters (KAFKA-17608)',
-    file: 'src/cluster/raft/core.ts',
+    file: 'src/core/cluster/raft/core.ts',
     replace: 'if (isRemovalCommitted(s)) startResigning(s, nowMs);',
     by: 'void isRemovalCommitted;',
     ...planted,
@@ -35,7 +35,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'acknowledgements counted by node, not by disk',
     row: 'wiped disk, same id',
-    file: 'src/cluster/raft/commit.ts',
+    file: 'src/core/cluster/raft/commit.ts',
     replace: '(s.replicas.get(keyOf(voter))?.matchIndex ?? 0)',
     by: 'Math.max(0, ...[...s.replicas.values()].filter(({ key }) => key.id === voter.id).map((each) => each.matchIndex))',
     ...planted,
@@ -43,7 +43,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped disk votes as its old self',
     row: 'wiped disk, same id',
-    file: 'src/cluster/raft/raft-node.ts',
+    file: 'src/core/cluster/raft/raft-node.ts',
     replace: 'target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;',
     by: 'target.voterId === this.#self.id;',
     ...planted,
@@ -55,7 +55,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped disk taken for a voter',
     row: 'wiped disk, same id',
-    file: 'src/cluster/raft/voter-set.ts',
+    file: 'src/core/cluster/raft/voter-set.ts',
     replace: 'set.voters.some((voter) => isSame(voter, replica));',
     by: 'set.voters.some((voter) => voter.id === replica.id);',
     ...planted,
@@ -64,7 +64,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped voter never takes its seat',
     row: 'wiped disk, same id',
-    file: 'src/cluster/raft/core.ts',
+    file: 'src/core/cluster/raft/core.ts',
     replace: 'maybeReplaceWiped(s, nowMs);',
     by: 'void maybeReplaceWiped;',
     ...planted,
@@ -73,7 +73,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'in sync before the vote is back',
     row: 'rolling disk replacement',
-    file: 'src/server/health/routes.ts',
+    file: 'src/core/server/health/routes.ts',
     replace: ' ?? missingVote(health);',
     by: ';',
     scenario: 'replacedDisks',
@@ -82,7 +82,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed before an entry of the epoch is committed',
     row: 'single-server membership (Ongaro 2015)',
-    file: 'src/cluster/raft/voter-changes.ts',
+    file: 'src/core/cluster/raft/voter-changes.ts',
     replace: "if (!s.noOpCommitted) return 'epochOpen';",
     // Skip the `changePending` check too. The epoch's first entry repeats the voter set and would trigger it.
     by: 'if (!s.noOpCommitted && s.log.lastIndex === s.epochStartIndex) return apply(s, change, nowMs);',
@@ -93,7 +93,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'election does not wait for a longer log',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: 'if (nowMs >= untilMs) campaign(s, nowMs, false);',
     by: 'if (untilMs >= 0) campaign(s, nowMs, false);',
     ...scripted,
@@ -102,7 +102,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'election waits forever for a longer log',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: 'deferral.lastMs = nowMs;',
     by: 's.deferral = undefined;',
     ...scripted,
@@ -111,7 +111,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'stopped voter counts for uncommitted entries',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/leader.ts',
+    file: 'src/core/cluster/raft/leader.ts',
     replace: 'progress.matchIndex = Math.min(progress.matchIndex, s.commitIndex);',
     by: '',
     ...scripted,
@@ -120,7 +120,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'two leaders of one epoch taken for one',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/epoch-history.ts',
+    file: 'src/core/cluster/raft/epoch-history.ts',
     replace: 'epoch === own.epoch && nonce !== own.nonce',
     by: 'epoch === own.epoch && nonce < 0',
     ...scripted,
@@ -129,7 +129,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'vote for a log that lacks committed entries',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: '!lacksCommitted(s, request.epochs ?? [])',
     by: '!lacksCommitted(s, [])',
     ...scripted,
@@ -138,7 +138,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit index forgotten at a restart',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/raft-node.ts',
+    file: 'src/core/cluster/raft/raft-node.ts',
     replace: 'committed: this.#marks.committed,',
     by: '',
     ...scripted,
@@ -150,7 +150,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voter votes without its lost log',
     row: 'voter with an older disk',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: "return s.trust !== 'lost' && ",
     by: 'return ',
     ...scripted,
@@ -162,7 +162,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'vote repeated for a twin',
     row: 'twin voter',
-    file: 'src/cluster/raft/election.ts',
+    file: 'src/core/cluster/raft/election.ts',
     replace: 'if (s.votedFor !== undefined) return false;',
     by: 'if (s.votedFor !== undefined) return true;',
     ...scripted,
@@ -175,7 +175,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'twin of a voter admitted',
     row: 'twin voter',
-    file: 'src/cluster/raft/twins.ts',
+    file: 'src/core/cluster/raft/twins.ts',
     replace: 'resolve(found !== incarnationId);',
     by: 'resolve(false);',
     ...scripted,

@@ -1,13 +1,13 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-const SETTINGS = 'src/server/config/compared-settings.ts';
+const SETTINGS = 'src/core/server/config/compared-settings.ts';
 
 /** Bugs that let one wrong node destroy data. */
 export const WRONG_NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'wrong node: the time is that of the machine',
     row: 'a clock that is days ahead, in release 1.0.0',
-    file: 'src/server/time/cluster-clock.ts',
+    file: 'src/core/server/time/cluster-clock.ts',
     replace: 'return this.#skewMs === 0 ? machineMs : Math.floor(nowMs + this.#offsetMs);',
     by: 'return machineMs;',
     scenario: 'wrongClocks',
@@ -17,7 +17,7 @@ export const WRONG_NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'wrong node: an election ignores where the logs end',
     row: 'an older disk, in release 1.0.0',
-    file: 'src/cluster/controller/brokers/brokers.ts',
+    file: 'src/core/cluster/controller/brokers/brokers.ts',
     replace: 'if (image.featureLevel < FEATURE_LEVEL.outdatedReplicas) return goal;',
     by: 'if (image.featureLevel > 0) return goal;',
     scenario: 'undetectedOldDisk',
@@ -26,7 +26,7 @@ export const WRONG_NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'wrong node: a twin replaces a live process',
     row: 'a copied data directory, in release 1.0.0',
-    file: 'src/cluster/controller/brokers/registration.ts',
+    file: 'src/core/cluster/controller/brokers/registration.ts',
     replace: 'if (isSameDirectory && isRestart(before, request, presence)) return;',
     by: 'if (isSameDirectory) return;',
     scenario: 'twins',

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { destination } from 'pino';
 import { LogTruncationError, type Odradek } from '../../../src/client/node.ts';
-import { createLogger } from '../../../src/platform/logging/logger.ts';
+import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import type { RealCluster } from '../nemesis/real-cluster.ts';
 import type { ClientContext } from './context.ts';
 import { RealMember } from './real-member.ts';

@@ -1,6 +1,6 @@
 import { createServer } from 'node:net';
-import type { Connection, ConnectionHandlers, Dialer } from '../../../src/platform/ports.ts';
-import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
+import type { Connection, ConnectionHandlers, Dialer } from '../../../src/core/platform/ports.ts';
+import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { PortProbe } from './port-probe.ts';
 import { type Direction, LinkProxy } from './proxy.ts';
 

@@ -4,8 +4,8 @@
  */
 
 // A module that loads on demand would race virtual time.
-import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/admin/queues.ts';
+import '../../../src/queues/client/engine.ts';
 import { json, type OdradekClient, type Queue, string } from '../../../src/client/index.ts';
 import { streams } from '../../../src/streams/app.ts';
 import { count } from '../../../src/streams/dsl/index.ts';

@@ -3,17 +3,17 @@
  * checked, and one is restored into a second cluster.
  */
 
-import { readImage } from '../../../src/connectors/backup/catalog.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { BackupError } from '../../../src/connectors/backup/errors.ts';
-import { decodeManifest, type Manifest, objectsOf } from '../../../src/connectors/backup/manifest.ts';
-import { pruneBackups } from '../../../src/connectors/backup/prune.ts';
-import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
+import { readImage } from '../../../src/backups/runner/catalog.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { BackupError } from '../../../src/backups/runner/errors.ts';
+import { decodeManifest, type Manifest, objectsOf } from '../../../src/backups/runner/manifest.ts';
+import { pruneBackups } from '../../../src/backups/runner/prune.ts';
+import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
 import {
   isStoreError,
   objectNotFound,
   type ReadableObjectStore,
-} from '../../../src/storage/object-store/object-store.ts';
+} from '../../../src/core/storage/object-store/object-store.ts';
 import { committedRecords } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';

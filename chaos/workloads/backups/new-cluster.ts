@@ -2,7 +2,7 @@
 
 import { type OdradekClient, string } from '../../../src/client/index.ts';
 import { OdradekNode } from '../../../src/node/odradek-node.ts';
-import { nodeConfig } from '../../../src/server/config/config-check.ts';
+import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import type { TextRecord } from '../../checker/backup-contents.ts';
 import type { SimWorld } from '../../sim/world.ts';
 import { ClientMachine } from '../client-machine.ts';

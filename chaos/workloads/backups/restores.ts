@@ -4,10 +4,10 @@
  */
 
 import type { OdradekClient, TransactionalProducer } from '../../../src/client/index.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { BackupError } from '../../../src/connectors/backup/errors.ts';
-import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
-import type { ObjectStore } from '../../../src/storage/object-store/object-store.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { BackupError } from '../../../src/backups/runner/errors.ts';
+import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import type { ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';
 import { type TextRecord, tableOf } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';

@@ -3,18 +3,18 @@
  * with outages. Every record outside the named gaps must be intact, in the restored cluster and in the original.
  */
 
-import { acceptRecordLoss } from '../../../src/client/admin/record-loss.ts';
+import { acceptRecordLoss } from '../../../src/core/client/admin/record-loss.ts';
 import { string } from '../../../src/client/index.ts';
-import { listBackupIds } from '../../../src/connectors/backup/catalog.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import { type BackupGap, gapsOf, type Manifest } from '../../../src/connectors/backup/manifest.ts';
-import { pruneBackups } from '../../../src/connectors/backup/prune.ts';
-import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
-import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
-import { scanBatches } from '../../../src/storage/log/recovery/batch-scan.ts';
-import { isStoreError, type ObjectStore } from '../../../src/storage/object-store/object-store.ts';
-import { retryingStore } from '../../../src/storage/object-store/retrying-store.ts';
+import { listBackupIds } from '../../../src/backups/runner/catalog.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { verifyBackup } from '../../../src/backups/runner/inspect.ts';
+import { type BackupGap, gapsOf, type Manifest } from '../../../src/backups/runner/manifest.ts';
+import { pruneBackups } from '../../../src/backups/runner/prune.ts';
+import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
+import { scanBatches } from '../../../src/core/storage/log/recovery/batch-scan.ts';
+import { isStoreError, type ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';
+import { retryingStore } from '../../../src/core/storage/object-store/retrying-store.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';
 import type { Prng } from '../../sim/prng.ts';

@@ -3,14 +3,14 @@
  * crash rarely follows a truncation or a deletion so closely that the journal still has the old entries.
  */
 
-import { sleep } from '../../../src/platform/time/retry.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/storage/log/log-config.ts';
-import { LogDirectory, type LogPolicy } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { sleep } from '../../../src/core/platform/time/retry.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/core/storage/log/log-config.ts';
+import { LogDirectory, type LogPolicy } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { SimNode } from '../../sim/node.ts';
 import type { Prng } from '../../sim/prng.ts';

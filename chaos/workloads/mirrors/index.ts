@@ -4,9 +4,9 @@
  */
 
 import { type OdradekClient, string } from '../../../src/client/index.ts';
-import type { Promotion } from '../../../src/connectors/mirror/choice.ts';
-import { promote } from '../../../src/connectors/mirror/promote.ts';
-import { verify } from '../../../src/connectors/mirror/verify.ts';
+import type { Promotion } from '../../../src/mirrors/runner/choice.ts';
+import { promote } from '../../../src/mirrors/runner/promote.ts';
+import { verify } from '../../../src/mirrors/runner/verify.ts';
 import { CLIENT } from '../../cluster/logins.ts';
 import { SimCluster } from '../../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

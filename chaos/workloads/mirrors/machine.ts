@@ -1,7 +1,7 @@
 /** A machine on which mirror processes and the operator's mirror commands run. */
 
-import { type MirrorOptions, runMirror } from '../../../src/connectors/mirror/mirror.ts';
-import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
+import { type MirrorOptions, runMirror } from '../../../src/mirrors/runner/mirror.ts';
+import { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
 import type { SimCluster } from '../../cluster/sim-cluster.ts';
 import type { ClientMachine } from '../client-machine.ts';
 

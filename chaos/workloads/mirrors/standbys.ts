@@ -3,12 +3,12 @@
  * each. The nodes of both clusters, the mirror processes and the operator's commands fail meanwhile.
  */
 
-import { isRetriable } from '../../../src/client/errors.ts';
-import { promote } from '../../../src/connectors/mirror/promote.ts';
-import { MirrorError } from '../../../src/connectors/mirror/remote-cluster.ts';
-import { reverse } from '../../../src/connectors/mirror/reverse.ts';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
-import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
+import { isRetriable } from '../../../src/core/client/errors.ts';
+import { promote } from '../../../src/mirrors/runner/promote.ts';
+import { MirrorError } from '../../../src/mirrors/runner/remote-cluster.ts';
+import { reverse } from '../../../src/mirrors/runner/reverse.ts';
+import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
+import { describeHeldCut } from '../../../src/mirrors/runner/standby/held-cut.ts';
 import { type Finding, StandbyHistory } from '../../checker/standbys.ts';
 import { SimCluster } from '../../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

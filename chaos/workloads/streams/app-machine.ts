@@ -1,7 +1,7 @@
 /** The stream processing application, and a machine that runs one instance of it. */
 
 import { json } from '../../../src/client/index.ts';
-import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
+import { LoopClock, RunningTime } from '../../../src/core/client/running-time.ts';
 import { type StreamsApp, streams } from '../../../src/streams/app.ts';
 import { count, type Stream, session, sum, tumbling } from '../../../src/streams/dsl/index.ts';
 import type { StreamsOptions } from '../../../src/streams/runtime/options.ts';

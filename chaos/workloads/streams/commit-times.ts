@@ -4,7 +4,7 @@
  */
 
 import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
-import { PROGRESS_CONFIGS, progressTopicOf } from '../../../src/protocol/reading/progress.ts';
+import { PROGRESS_CONFIGS, progressTopicOf } from '../../../src/core/protocol/reading/progress.ts';
 import { type StreamsApp, streams } from '../../../src/streams/app.ts';
 import { count, tumbling } from '../../../src/streams/dsl/index.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

@@ -1,10 +1,10 @@
 /** Reads logs directly from their leaders, so that the expected records do not depend on the code under test. */
 
-import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import type { FinalLog, LoggedRecord } from '../../checker/subscriptions/history.ts';
 import type { WorkloadContext } from '../workload.ts';
 

@@ -7,7 +7,7 @@ import {
   type OdradekClient,
   string,
 } from '../../../src/client/index.ts';
-import type { SubscribeOptions } from '../../../src/client/live/options.ts';
+import type { SubscribeOptions } from '../../../src/live/client/options.ts';
 import type { Reading, Start, TableReading } from '../../checker/subscriptions/history.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import { persist } from '../queues/queue-run.ts';

@@ -1,4 +1,4 @@
-import type { KeyFilterOptions } from '../../../src/client/key-filter.ts';
+import type { KeyFilterOptions } from '../../../src/core/client/key-filter.ts';
 import type {
   AcknowledgedSend,
   Filter,

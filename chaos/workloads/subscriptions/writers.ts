@@ -4,7 +4,7 @@ import {
   type RecordMetadata,
   type TransactionalProducer,
 } from '../../../src/client/index.ts';
-import { LiveClient } from '../../../src/client/live/live-client.ts';
+import { LiveClient } from '../../../src/live/client/live-client.ts';
 import type { TableWrite } from '../../checker/subscriptions/history.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';

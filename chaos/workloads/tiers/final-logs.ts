@@ -7,11 +7,11 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
-} from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import type { AbortedTransaction } from '../../../src/storage/log/producers/transactions.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import type { AbortedTransaction } from '../../../src/core/storage/log/producers/transactions.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { WorkloadContext } from '../workload.ts';
 

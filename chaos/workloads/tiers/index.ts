@@ -3,7 +3,7 @@
  * Their checks then cover both tiers. The remaining workloads here target single hazards of tiered storage.
  */
 
-import { remoteLogIn } from '../../../src/cluster/metadata/sections/remote-logs.ts';
+import { remoteLogIn } from '../../../src/core/cluster/metadata/sections/remote-logs.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import { ConsumerLoop } from '../consumer-loop.ts';

@@ -4,7 +4,7 @@
  * `docs/operations/tiered-storage.md` describes.
  */
 
-import { STORE_CONFIRMED } from '../../../src/cluster/metadata/broker-configs.ts';
+import { STORE_CONFIRMED } from '../../../src/core/cluster/metadata/broker-configs.ts';
 import { persist } from '../queues/queue-run.ts';
 import type { Part, WorkloadContext } from '../workload.ts';
 

@@ -5,7 +5,7 @@
 
 import { string } from '../../../src/client/index.ts';
 import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
-import { PROGRESS_CONFIGS, progressTopicOf } from '../../../src/protocol/reading/progress.ts';
+import { PROGRESS_CONFIGS, progressTopicOf } from '../../../src/core/protocol/reading/progress.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Producer } from '../../../src/client/node.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import type { FlightFacts } from './flight-facts.ts';
 import type { Flight } from './flights.ts';
 import { Unavailability } from './unavailability.ts';

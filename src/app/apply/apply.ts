@@ -1,6 +1,6 @@
 /** Brings a cluster to the declaration of an application: observes, plans and executes. */
 
-import { isUnknownTopic } from '../../client/admin/retry.ts';
+import { isUnknownTopic } from '../../core/client/admin/retry.ts';
 import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
 import type { AppModel } from '../model.ts';

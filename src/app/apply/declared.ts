@@ -1,6 +1,6 @@
 /** Derives the parts of an application, and the least roles that they need, from its model. Pure. */
 
-import { queueTopicNames } from '../../client/queue/names.ts';
+import { queueTopicNames } from '../../queues/client/names.ts';
 import type { AppModel, ResourceModel } from '../model.ts';
 import { MARKS_TOPIC, type MarkedGrant, type MarkedPart, type PartKind } from './mark.ts';
 import type { Declared, DeclaredPart } from './types.ts';

@@ -1,6 +1,6 @@
 /** Executes a plan in an order that is safe to interrupt anywhere. */
 
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import type { Mark } from './mark.ts';
 import { stepLines } from './plan-text.ts';
 import { ApplyError, type Plan, type Step } from './types.ts';

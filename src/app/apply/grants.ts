@@ -1,8 +1,8 @@
 /** Decides which ACL entries to create and to delete. Roles share entries, so both are differences of sets. Pure. */
 
 import { entriesOf, grantIn, grantProblem, identityOf, recordOf } from '../../client/admin/roles.ts';
-import type { AclEntry } from '../../client/admin/types.ts';
-import { claimsProblem, keyPatternProblem } from '../../cluster/metadata/key-pattern.ts';
+import type { AclEntry } from '../../core/client/admin/types.ts';
+import { claimsProblem, keyPatternProblem } from '../../core/cluster/metadata/key-pattern.ts';
 import type { Mark, MarkedGrant } from './mark.ts';
 import type { Consent, Declared, Findings, Observed } from './types.ts';
 

@@ -3,13 +3,13 @@
  * All runs share a transactional id, and fencing makes each write a compare-and-swap on that lock.
  */
 
-import type { Cluster } from '../../client/cluster/cluster.ts';
-import { ensureTopic } from '../../client/ensure-topic.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import { ensureTopic } from '../../core/client/ensure-topic.ts';
 import type { OdradekClient } from '../../client/index.ts';
-import { string } from '../../client/serde.ts';
-import { asError } from '../../platform/as-error.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { uuidFrom } from '../../protocol/bytes/uuid.ts';
+import { string } from '../../core/client/serde.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
 import { LOCK_KEY, MARKS_TOPIC, type Mark, parseMark } from './mark.ts';
 import { ApplyError } from './types.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Grant } from '../../client/admin/roles.ts';
-import type { AclEntry } from '../../client/admin/types.ts';
+import type { AclEntry } from '../../core/client/admin/types.ts';
 
 /** The key of a record is the name of its application. */
 export const MARKS_TOPIC = '_applications';

@@ -1,16 +1,16 @@
 /** Carries out one step of a plan. */
 
-import { filterOf } from '../../client/admin/acls.ts';
-import { AdminCalls } from '../../client/admin/calls.ts';
-import { check, isUnknownTopic } from '../../client/admin/retry.ts';
-import { deleteTopic } from '../../client/admin/topic-changes.ts';
-import { lookUpTopicIds } from '../../client/admin/topics.ts';
-import type { AclEntry } from '../../client/admin/types.ts';
+import { filterOf } from '../../core/client/admin/acls.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { check, isUnknownTopic } from '../../core/client/admin/retry.ts';
+import { deleteTopic } from '../../core/client/admin/topic-changes.ts';
+import { lookUpTopicIds } from '../../core/client/admin/topics.ts';
+import type { AclEntry } from '../../core/client/admin/types.ts';
 import type { Admin, Odradek, Queue } from '../../client/node.ts';
-import { string } from '../../client/serde.ts';
+import { string } from '../../core/client/serde.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
-import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
-import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
+import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
+import { DeleteAcls } from '../../core/protocol/messages/delete-acls.ts';
 import { slotConfigOf } from './database.ts';
 import type { Change, Step } from './types.ts';
 

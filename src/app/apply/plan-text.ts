@@ -1,7 +1,7 @@
 /** Describes a plan for a terminal or a log. */
 
 import { optionsOf } from '../../client/admin/roles.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { MARKS_TOPIC, type MarkedGrant } from './mark.ts';
 import type { Change, Count, Findings, Step } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** Decides which steps bring a cluster to its declaration. Pure: no I/O. */
 
-import { progressTopicOf } from '../../protocol/reading/progress.ts';
+import { progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { changesOf } from './changes.ts';
 import { ClaimIndex, topicsOf } from './claims.ts';
 import { checkExposure } from './exposure.ts';

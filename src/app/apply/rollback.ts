@@ -3,7 +3,7 @@
  * earlier values, and a declaration that returns to one of them keeps the raised limit. Pure.
  */
 
-import { queueTopicNames } from '../../client/queue/names.ts';
+import { queueTopicNames } from '../../queues/client/names.ts';
 import { isLower, queueRetentionsOf } from './changes.ts';
 import type { MarkedPart } from './mark.ts';
 import type { Consent, DeclaredPart, Observed } from './types.ts';

@@ -1,7 +1,7 @@
 /** What the planner receives and returns, and the error of `apply`. */
 
-import type { AclEntry, NewTopic } from '../../client/admin/types.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
+import type { AclEntry, NewTopic } from '../../core/client/admin/types.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import type { QueueModel, ScheduleModel, TopicModel } from '../model.ts';
 import type { Mark, MarkedGrant, MarkedPart } from './mark.ts';
 

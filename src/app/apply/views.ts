@@ -1,7 +1,7 @@
 /** Adds to a plan what `run` will do with each view: continue it, rebuild it, or reject it. */
 
 import type { Admin } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import type { AppModel, ViewModel } from '../model.ts';
 import {
   countRecords,

@@ -1,7 +1,7 @@
 /** Checks that `apply` has prepared the cluster for a declaration. */
 
 import { KafkaError, type Odradek, string } from '../../client/node.ts';
-import type { Abortable } from '../../client/waiting.ts';
+import type { Abortable } from '../../core/client/waiting.ts';
 import { MARKS_TOPIC, type Mark, parseMark } from '../apply/mark.ts';
 import { outboxModelOf, sourceConfigOf } from '../connector-configs.ts';
 import { type Declaration, isExternal, stepsOf } from '../declaration.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
-import { bytes, string } from '../../client/serde.ts';
+import { bytes, string } from '../../core/client/serde.ts';
 import { hasReplacedRows, STATUS_ID } from '../../streams/operators/view-output.ts';
 import { unpackState } from '../../streams/state/packing.ts';
 import type { Declaration, Step } from '../declaration.ts';

@@ -1,8 +1,8 @@
 /** Finds the columns that captured tables have now. Rows from before a rename still have the former name. */
 
 import type { Odradek } from '../../client/node.ts';
-import { bytes } from '../../client/serde.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
+import { bytes } from '../../core/client/serde.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
 import type { Position } from '../view-topology.ts';
 
 const POLL_MS = 100;

@@ -1,9 +1,9 @@
 /** Starts a part again after an outage that has outlasted its own retries. No supervisor would, because the process runs on. */
 
-import { isRetriable } from '../../client/errors.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Meter } from '../../platform/ports.ts';
-import { backoffMs, sleep } from '../../platform/time/retry.ts';
+import { isRetriable } from '../../core/client/errors.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Meter } from '../../core/platform/ports.ts';
+import { backoffMs, sleep } from '../../core/platform/time/retry.ts';
 import type { Part, PartContext } from './part.ts';
 
 const FIRST_WAIT_MS = 1_000;

@@ -1,7 +1,7 @@
 /** What `run` requires of a worker, a source, a view or a sink. */
 
 import type { Odradek } from '../../client/node.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import type { Declaration } from '../declaration.ts';
 import type { PartHealth } from '../types.ts';
 

@@ -1,9 +1,9 @@
 /** Runs a view, and takes it over from another version: after that has stopped, and if necessary with new state. */
 
 import { type Odradek, string } from '../../client/node.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { progressKeyOf, progressTopicOf } from '../../protocol/reading/progress.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { progressKeyOf, progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { streams } from '../../streams/app.ts';
 import { graphOf } from '../../streams/dsl/builder.ts';
 import { OverlapError, StreamsError } from '../../streams/runtime/failures.ts';

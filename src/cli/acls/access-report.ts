@@ -3,9 +3,9 @@
 import type { AccessListing } from '../../client/admin/role-changes.ts';
 import { entriesOf, type Grant, grantIn, identityOf, storedGrantOf } from '../../client/admin/roles.ts';
 import type { AclEntry } from '../../client/node.ts';
-import { WILDCARD } from '../../protocol/access/access.ts';
-import { callPermissionsOf } from '../../protocol/access/roles.ts';
-import { wildcardsOf } from '../../security/principal.ts';
+import { WILDCARD } from '../../core/protocol/access/access.ts';
+import { callPermissionsOf } from '../../core/protocol/access/roles.ts';
+import { wildcardsOf } from '../../core/security/principal.ts';
 
 export interface HeldRole extends Grant {
   readonly principal: string;

@@ -1,9 +1,9 @@
 /** Prints ACL entries, and warnings about them. */
 
 import type { AclEntry, NewAclEntry } from '../../client/node.ts';
-import { overlapWarning } from '../../cluster/metadata/acls.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { PATTERN } from '../../protocol/access/access.ts';
+import { overlapWarning } from '../../core/cluster/metadata/acls.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { PATTERN } from '../../core/protocol/access/access.ts';
 import { note, table } from '../output.ts';
 
 export const entryTable = (entries: readonly AclEntry[]): string =>

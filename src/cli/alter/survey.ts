@@ -1,12 +1,12 @@
 /** Finds out what a change of a topic would harm, with the permissions of the caller. */
 
-import type { CommittedOffset, GroupListing } from '../../client/admin/types.ts';
+import type { CommittedOffset, GroupListing } from '../../core/client/admin/types.ts';
 import type { Admin, OdradekClient } from '../../client/index.ts';
-import { text } from '../../client/serde.ts';
-import { isSinkCommit } from '../../client/sink-commits.ts';
-import { appOfTopic } from '../../cluster/metadata/streams-apps.ts';
-import { TOPIC_CONFIGS } from '../../cluster/metadata/topic-config.ts';
-import { asError } from '../../platform/as-error.ts';
+import { text } from '../../core/client/serde.ts';
+import { isSinkCommit } from '../../core/client/sink-commits.ts';
+import { appOfTopic } from '../../core/cluster/metadata/streams-apps.ts';
+import { TOPIC_CONFIGS } from '../../core/cluster/metadata/topic-config.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { VIEW_HEADER } from '../../values/column-headers.ts';
 import { type Dependent, type Effects, effectsOf, type Harm, harmsOf } from './harms.ts';
 

@@ -1,8 +1,8 @@
 /** Asks the cluster whether it would accept a change of a topic, without making it. */
 
-import { AdminCalls } from '../../client/admin/calls.ts';
-import { alterConfigs } from '../../client/admin/configs.ts';
-import { createPartitions } from '../../client/admin/topic-changes.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { alterConfigs } from '../../core/client/admin/configs.ts';
+import { createPartitions } from '../../core/client/admin/topic-changes.ts';
 import type { OdradekClient } from '../../client/index.ts';
 import type { TopicChange } from './survey.ts';
 

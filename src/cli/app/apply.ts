@@ -12,7 +12,7 @@ import { planLines, planSummary } from '../../app/apply/plan-text.ts';
 import { ApplyError, type Plan } from '../../app/apply/types.ts';
 import { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { expandHome, ONE_ADDRESS_ENV } from '../options.ts';

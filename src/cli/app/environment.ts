@@ -5,10 +5,10 @@
 
 import { readFileSync } from 'node:fs';
 import type { AnyApp } from '../../app/types.ts';
-import { bootstrapOf } from '../../client/environment.ts';
-import { asError } from '../../platform/as-error.ts';
-import { isLoopback } from '../../platform/text/address.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
+import { bootstrapOf } from '../../core/client/environment.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { isLoopback } from '../../core/platform/text/address.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
 import { BOOTSTRAP_ENV } from '../options.ts';
 import { note } from '../output.ts';
 import { UsageError } from '../run.ts';

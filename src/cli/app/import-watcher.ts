@@ -6,8 +6,8 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type * as Esbuild from 'esbuild';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { ENV_FILE } from './environment.ts';
 import { fileAbove } from './load.ts';
 import { configsFrom } from './tsconfig.ts';

@@ -2,10 +2,10 @@
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, posix, resolve } from 'node:path';
-import { asError } from '../../platform/as-error.ts';
-import { packageRoot } from '../../platform/process/package.ts';
-import { PEER_RANGES } from '../../platform/process/peers.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { packageRoot } from '../../core/platform/process/package.ts';
+import { PEER_RANGES } from '../../core/platform/process/peers.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
 import { UsageError } from '../run.ts';
 import { fileAbove } from './load.ts';
 import { declaration, GITIGNORE, TSCONFIG, testOf } from './template.ts';

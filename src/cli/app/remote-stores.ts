@@ -1,6 +1,6 @@
 /** Names stores, and finds those that may belong to production. A development node would drain or overwrite them. */
 
-import { isLoopback } from '../../platform/text/address.ts';
+import { isLoopback } from '../../core/platform/text/address.ts';
 
 /** The keys of a source or sink that locate its store. */
 interface Store {

@@ -2,11 +2,11 @@
 
 import type { AppHealth } from '../../app/types.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
-import { asError } from '../../platform/as-error.ts';
-import { createLogger } from '../../platform/logging/logger.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { connectionProblem } from '../connection.ts';
 import { type EndpointOptions, withHealthCheck } from '../connector.ts';
 import { credentialsOf } from '../credentials.ts';

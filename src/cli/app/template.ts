@@ -1,6 +1,6 @@
 /** The files of a new application. They work as ES modules and as CommonJS, and use no validation library. */
 
-import { EDITION } from '../../platform/editions.ts';
+import { EDITION } from '../../core/platform/editions.ts';
 
 export const declaration = (name: string): string => `import { defineApp, typed } from 'odradek/app';
 

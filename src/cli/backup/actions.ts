@@ -1,16 +1,16 @@
 /** Runs the subcommands of `odradek backup`. */
 
 import { setMaxListeners } from 'node:events';
-import { silentLogger } from '../../client/cluster/rpc.ts';
-import { listBackupIds, newestBackups } from '../../connectors/backup/catalog.ts';
-import { createBackup } from '../../connectors/backup/create.ts';
-import { listBackups, summaryOf, type Verification, verifyBackup } from '../../connectors/backup/inspect.ts';
-import type { BackupGap } from '../../connectors/backup/manifest.ts';
-import { pruneBackups } from '../../connectors/backup/prune.ts';
-import { asError } from '../../platform/as-error.ts';
-import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { crc32cJs, setCrc32c } from '../../protocol/bytes/crc32c.ts';
+import { silentLogger } from '../../core/client/cluster/rpc.ts';
+import { listBackupIds, newestBackups } from '../../backups/runner/catalog.ts';
+import { createBackup } from '../../backups/runner/create.ts';
+import { listBackups, summaryOf, type Verification, verifyBackup } from '../../backups/runner/inspect.ts';
+import type { BackupGap } from '../../backups/runner/manifest.ts';
+import { pruneBackups } from '../../backups/runner/prune.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { installNativeCrc32c } from '../../core/platform/crypto/crc32c.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { crc32cJs, setCrc32c } from '../../core/protocol/bytes/crc32c.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import type { CommonOptions } from '../options.ts';

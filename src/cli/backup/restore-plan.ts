@@ -1,9 +1,9 @@
 /** Shows the plan and the result of `odradek restore`. */
 
-import { bytesOf } from '../../connectors/backup/manifest.ts';
-import type { RestorePlan, RestoreResult } from '../../connectors/backup/restore/restore.ts';
-import { listOf } from '../../connectors/backup/restore/topic-plan.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { bytesOf } from '../../backups/runner/manifest.ts';
+import type { RestorePlan, RestoreResult } from '../../backups/runner/restore/restore.ts';
+import { listOf } from '../../backups/runner/restore/topic-plan.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { note, say, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 

@@ -1,7 +1,7 @@
 /** Runs `odradek restore`. */
 
-import type { Cluster } from '../../client/cluster/cluster.ts';
-import type { RestoreOptions, RestorePart } from '../../connectors/backup/restore/options.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import type { RestoreOptions, RestorePart } from '../../backups/runner/restore/options.ts';
 import {
   cancelRestore,
   LossError,
@@ -11,11 +11,11 @@ import {
   type RestorePlan,
   type RestoreResult,
   runRestore,
-} from '../../connectors/backup/restore/restore.ts';
-import { asError } from '../../platform/as-error.ts';
-import { editionAdvice, withEdition } from '../../platform/editions.ts';
-import { collectLessOften } from '../../platform/process/v8-flags.ts';
-import { readOnly } from '../../storage/object-store/object-store.ts';
+} from '../../backups/runner/restore/restore.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { editionAdvice, withEdition } from '../../core/platform/editions.ts';
+import { collectLessOften } from '../../core/platform/process/v8-flags.ts';
+import { readOnly } from '../../core/storage/object-store/object-store.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { commandEdition, keyValues } from '../options.ts';

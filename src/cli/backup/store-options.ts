@@ -1,9 +1,9 @@
 /** The arguments that select the store of `odradek backup` and `odradek restore`. */
-import { nodeClock } from '../../platform/time/clock.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { ENCRYPTIONS, invalidSetting, type StoreSettings } from '../../storage/object-store/location.ts';
-import type { ObjectStore } from '../../storage/object-store/object-store.ts';
-import { retryingStore } from '../../storage/object-store/retrying-store.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { ENCRYPTIONS, invalidSetting, type StoreSettings } from '../../core/storage/object-store/location.ts';
+import type { ObjectStore } from '../../core/storage/object-store/object-store.ts';
+import { retryingStore } from '../../core/storage/object-store/retrying-store.ts';
 import { expandHome, optionalFlag, required, text } from '../options.ts';
 import { note } from '../output.ts';
 import { UsageError } from '../run.ts';
@@ -73,7 +73,7 @@ export async function withBareStore<T>(
   };
   const [key, rule] = invalidSetting(settings) ?? [];
   if (key) throw new UsageError(`${key === 'url' ? 'the location' : `--${key}`} ${rule}`);
-  const { openObjectStore } = await import('../../storage/object-store/open.ts');
+  const { openObjectStore } = await import('../../core/storage/object-store/open.ts');
   const store = await openObjectStore(settings);
   try {
     return await work(store);

@@ -1,8 +1,8 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import type { Argv } from 'yargs';
-import { EDITION } from '../../platform/editions.ts';
-import { DEFAULT_ISSUER } from '../../security/principal.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { DEFAULT_ISSUER } from '../../core/security/principal.ts';
 import { CLUSTER_NAME } from '../cluster-command.ts';
 import { interruption } from '../interrupt.ts';
 import { commandEdition, EDITION_ENV, expandHome, integer, NUMERIC, oneText, optional } from '../options.ts';

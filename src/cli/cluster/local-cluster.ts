@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EDITION } from '../../platform/editions.ts';
+import { EDITION } from '../../core/platform/editions.ts';
 import { UsageError } from '../run.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeProcess, type NodeStatus } from './node-process.ts';

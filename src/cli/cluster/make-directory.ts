@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { DIRECTORY_MODE } from '../../platform/disk/file-modes.ts';
+import { DIRECTORY_MODE } from '../../core/platform/disk/file-modes.ts';
 
 /**
  * Creates a directory and its parents. The recursive `mkdir` of Node.js hangs on file systems that do not

@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { isFileLocked, lockFile } from '../../platform/disk/file-lock.ts';
-import { packageRoot } from '../../platform/process/package.ts';
-import { addressText } from '../../platform/text/address.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { isFileLocked, lockFile } from '../../core/platform/disk/file-lock.ts';
+import { packageRoot } from '../../core/platform/process/package.ts';
+import { addressText } from '../../core/platform/text/address.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { makeDirectory } from './make-directory.ts';
 import { isListening, probeReadiness } from './readiness.ts';
 

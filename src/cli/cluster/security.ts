@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { packageRoot } from '../../platform/process/package.ts';
+import { packageRoot } from '../../core/platform/process/package.ts';
 import { makeCertificate } from './certificates.ts';
 
 const ADMIN = 'admin';

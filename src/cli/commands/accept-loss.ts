@@ -1,4 +1,4 @@
-import { acceptRecordLoss } from '../../client/admin/record-loss.ts';
+import { acceptRecordLoss } from '../../core/client/admin/record-loss.ts';
 import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, flag, int, required } from '../options.ts';

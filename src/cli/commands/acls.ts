@@ -1,6 +1,6 @@
 import type { AclEntry, AclOperation } from '../../client/node.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { CLUSTER_NAME, OPERATION } from '../../protocol/access/access.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { CLUSTER_NAME, OPERATION } from '../../core/protocol/access/access.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { countOf, entryTable, warnOfOverlaps } from '../acls/entries.ts';
 import { grantCommands } from '../acls/grants.ts';

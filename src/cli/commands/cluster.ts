@@ -1,7 +1,7 @@
-import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
+import { disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
-import { addressText } from '../../platform/text/address.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { addressText } from '../../core/platform/text/address.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { failureImpactText } from '../failure-impact-text.ts';
@@ -50,8 +50,8 @@ function describe(options: CommonOptions & WatchOptions): Promise<void> {
 }
 
 async function loadView({ admin, client }: Connection, { bootstrap }: CommonOptions): Promise<View> {
-  const { describeSwitches } = await import('../../client/admin/switches.ts');
-  const { describeFailureImpacts } = await import('../../client/admin/health/redundancy.ts');
+  const { describeSwitches } = await import('../../mirrors/client/switches.ts');
+  const { describeFailureImpacts } = await import('../../core/client/admin/health/redundancy.ts');
   const [health, switches, report] = await Promise.all([
     admin.describeHealth(),
     describeSwitches(client.internalCluster()),

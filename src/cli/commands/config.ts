@@ -21,8 +21,8 @@ export const configCommand = commandGroup('config', "Show or check a node's conf
 async function show(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, origins }, { configKeys }, { writtenConfig }] = await Promise.all([
     loadConfig(args),
-    import('../../server/config/config-keys.ts'),
-    import('../../server/config/written-config.ts'),
+    import('../../core/server/config/config-keys.ts'),
+    import('../../core/server/config/written-config.ts'),
   ]);
   const written = new Map(writtenConfig(config));
   // Skip placeholder config keys, in which `NAME` stands for a section name chosen by the user. The sections
@@ -46,7 +46,7 @@ async function show(args: ConfigArguments & CommonOptions): Promise<void> {
 async function check(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, warnings: placeholders }, { plaintextCredentialListeners }] = await Promise.all([
     loadConfig(args),
-    import('../../server/config/security-settings.ts'),
+    import('../../core/server/config/security-settings.ts'),
   ]);
   const plaintext = plaintextCredentialListeners(config).map(
     (name) => `the listener ${name} accepts passwords and tokens without TLS (allowPlaintextCredentials)`,

@@ -1,5 +1,5 @@
 import { type Connector, counted } from '../../connectors/runtime/list/connector.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, text } from '../options.ts';

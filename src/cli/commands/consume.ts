@@ -1,10 +1,10 @@
 import { once } from 'node:events';
-import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
-import type { EndGoal } from '../../client/consumer/end-watch.ts';
-import type { JsonContext } from '../../client/json-options.ts';
+import { type LogEnds, type LogPosition, offsetsOf } from '../../core/client/admin/log-position.ts';
+import type { EndGoal } from '../../core/client/consumer/end-watch.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
-import { withEdition } from '../../platform/editions.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { withEdition } from '../../core/platform/editions.ts';
 import { command } from '../command.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';

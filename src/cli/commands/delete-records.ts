@@ -1,4 +1,4 @@
-import { type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
+import { type LogPosition, offsetsOf } from '../../core/client/admin/log-position.ts';
 import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { parseBefore } from '../consume/start-position.ts';

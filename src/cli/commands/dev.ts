@@ -1,9 +1,9 @@
 /** `odradek dev` runs a one-node cluster for local development, and optionally an application on it. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { createLogger } from '../../platform/logging/logger.ts';
-import { addressText } from '../../platform/text/address.ts';
-import type { NodeConfig } from '../../server/config/config.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import { addressText } from '../../core/platform/text/address.ts';
+import type { NodeConfig } from '../../core/server/config/config.ts';
 import { LOCAL_ORIGINS } from '../cluster/ports.ts';
 import { command } from '../command.ts';
 import type { NodePorts } from '../node.ts';

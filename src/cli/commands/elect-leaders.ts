@@ -1,4 +1,4 @@
-import { partitionName } from '../../client/topic-partition.ts';
+import { partitionName } from '../../core/client/topic-partition.ts';
 import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, flag, int, required } from '../options.ts';

@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
-import { asError } from '../../platform/as-error.ts';
-import { LOOKUP_RECORDS_MAX } from '../../protocol/messages/lookup-keys.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { LOOKUP_RECORDS_MAX } from '../../core/protocol/messages/lookup-keys.ts';
 import { parseJson } from '../../values/json.ts';
 import { command } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';

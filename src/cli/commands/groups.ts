@@ -1,7 +1,7 @@
-import { totalLag } from '../../client/admin/group-lag.ts';
-import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operation-types.ts';
+import { totalLag } from '../../core/client/admin/group-lag.ts';
+import type { OffsetChange, OffsetResetTarget } from '../../core/client/admin/operation-types.ts';
 import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { cellOptions } from '../cell-options.ts';
 import { command, commandGroup } from '../command.ts';
 import { explainingTopic, withConnection } from '../connection.ts';

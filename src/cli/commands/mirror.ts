@@ -1,4 +1,4 @@
-import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/recovery/standby-limits.ts';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../mirrors/protocol/messages/standby-limits.ts';
 import { command, commandGroup } from '../command.ts';
 import { configOption, endpointOptions } from '../connector.ts';
 import { int, optionalFlag, repeated, required, text, throttleOption } from '../options.ts';

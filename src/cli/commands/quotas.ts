@@ -1,5 +1,5 @@
 import type { QuotaDescription, QuotaEntity } from '../../client/node.ts';
-import { parseDouble } from '../../cluster/metadata/config-text.ts';
+import { parseDouble } from '../../core/cluster/metadata/config-text.ts';
 import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, flag, keyValues, required, text } from '../options.ts';

@@ -1,12 +1,12 @@
 /** The commands that move partitions between nodes. */
 
-import { fetchMinIsrs } from '../../client/admin/min-isrs.ts';
-import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
-import { checkPlaced, readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
-import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../protocol/recovery/spare-replica.ts';
-import type { PlacedPartition } from '../../protocol/scaling/layout.ts';
-import { afterMoves, assign, changeFactor } from '../../protocol/scaling/plan.ts';
-import { appOfTopic } from '../../protocol/topics/internal-topics.ts';
+import { fetchMinIsrs } from '../../core/client/admin/min-isrs.ts';
+import type { PlannedReassignment } from '../../core/client/admin/operation-types.ts';
+import { checkPlaced, readPlacement, toReassignment } from '../../core/client/admin/rebalance/placement.ts';
+import { lacksSpareReplica, NO_SPARE_REPLICA } from '../../core/protocol/recovery/spare-replica.ts';
+import type { PlacedPartition } from '../../core/protocol/scaling/layout.ts';
+import { afterMoves, assign, changeFactor } from '../../core/protocol/scaling/plan.ts';
+import { appOfTopic } from '../../core/protocol/topics/internal-topics.ts';
 import { command } from '../command.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { CORDONED, cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';

@@ -1,4 +1,4 @@
-import { RESTORE_PARTS } from '../../connectors/backup/restore/options.ts';
+import { RESTORE_PARTS } from '../../backups/runner/restore/options.ts';
 import { storeOptions } from '../backup/store-options.ts';
 import { command } from '../command.ts';
 import { int, optionalFlag, parsed, repeated, text } from '../options.ts';

@@ -1,6 +1,6 @@
-import { asError } from '../../platform/as-error.ts';
-import { didYouMean } from '../../platform/text/nearest.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { didYouMean } from '../../core/platform/text/nearest.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import type { SchemaRegistry } from '../../schemas/serdes/registry-client.ts';
 import { command } from '../command.ts';
 import { type CommonOptions, flag, keyValues, oneText, repeated } from '../options.ts';

@@ -1,5 +1,5 @@
-import { lineDiff } from '../../platform/text/line-diff.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { lineDiff } from '../../core/platform/text/line-diff.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import type { SchemaType } from '../../schemas/registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schemas/serdes/registry-client.ts';
 import { command, commandGroup } from '../command.ts';

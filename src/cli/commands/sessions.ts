@@ -1,4 +1,4 @@
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import type { CommonOptions } from '../options.ts';

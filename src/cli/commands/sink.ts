@@ -1,9 +1,9 @@
 import type { Odradek } from '../../client/node.ts';
 import type { SinkConfig } from '../../connectors/sinks/index.ts';
 import { kinds } from '../../connectors/sinks/kinds.ts';
-import { createLogger } from '../../platform/logging/logger.ts';
-import { collectMoreOften } from '../../platform/process/v8-flags.ts';
-import { printableLines } from '../../platform/text/printable.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import { collectMoreOften } from '../../core/platform/process/v8-flags.ts';
+import { printableLines } from '../../core/platform/text/printable.ts';
 import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import {

@@ -1,6 +1,6 @@
 import type { SourceConfig } from '../../connectors/sources/index.ts';
-import { createLogger } from '../../platform/logging/logger.ts';
-import type { Logger } from '../../platform/ports.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import type { Logger } from '../../core/platform/ports.ts';
 import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import {

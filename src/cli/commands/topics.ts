@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline';
-import { fetchBrokerLogs, fetchReassignments } from '../../client/admin/health/cluster-health.ts';
+import { fetchBrokerLogs, fetchReassignments } from '../../core/client/admin/health/cluster-health.ts';
 import {
   countStates,
   PARTITION_STATES,
@@ -7,10 +7,10 @@ import {
   ReplicaLogs,
   tierTotals,
   topicHealth,
-} from '../../client/admin/health/partition-health.ts';
-import type { PartitionHealth } from '../../client/admin/operation-types.ts';
+} from '../../core/client/admin/health/partition-health.ts';
+import type { PartitionHealth } from '../../core/client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
-import { didYouMean } from '../../platform/text/nearest.ts';
+import { didYouMean } from '../../core/platform/text/nearest.ts';
 import { surveyChange } from '../alter/survey.ts';
 import { validateChange } from '../alter/validate.ts';
 import { command, commandGroup } from '../command.ts';

@@ -1,5 +1,5 @@
 import type { Admin, TransactionDescription } from '../../client/node.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, flag, required } from '../options.ts';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { describeUser, warnAfterRemoval, warnAfterSet } from '../access-warnings.ts';
 import { command, commandGroup } from '../command.ts';
 import { withConnection } from '../connection.ts';

@@ -1,5 +1,5 @@
 import yargs from 'yargs';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { odradekCommandLine } from '../command-line.ts';
 import { DEFAULT_BOOTSTRAP } from '../options.ts';
 import { say } from '../output.ts';

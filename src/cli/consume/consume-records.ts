@@ -1,4 +1,4 @@
-import { type EndGoal, EndWatch } from '../../client/consumer/end-watch.ts';
+import { type EndGoal, EndWatch } from '../../core/client/consumer/end-watch.ts';
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 

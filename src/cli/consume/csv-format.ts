@@ -1,7 +1,7 @@
 /** Formats records for `consume --format csv`: a header row, then one row for each record. */
 
 import { stringify } from 'csv-stringify/sync';
-import { printableLines } from '../../platform/text/printable.ts';
+import { printableLines } from '../../core/platform/text/printable.ts';
 import { escapeCell, hasTooManyDigits, NULL_MARKERS } from '../../values/csv-cells.ts';
 import { printJson, scalarText } from '../../values/json.ts';
 import { compactInteger, isNumeric } from '../../values/numbers.ts';

@@ -1,4 +1,4 @@
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
 import { headersText } from './format-string.ts';

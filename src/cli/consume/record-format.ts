@@ -1,4 +1,4 @@
-import { printableJson, printableLines } from '../../platform/text/printable.ts';
+import { printableJson, printableLines } from '../../core/platform/text/printable.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 import { printJson } from '../../values/json.ts';
 import type { Value } from '../../values/value.ts';

@@ -1,8 +1,8 @@
 /** Shows keys and values that have a schema as JSON. */
 
 import type { Deserializer } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { Decoded, TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { idIn, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { printJson } from '../../values/json.ts';

@@ -1,4 +1,4 @@
-import type { LogEnds, LogPosition } from '../../client/admin/log-position.ts';
+import type { LogEnds, LogPosition } from '../../core/client/admin/log-position.ts';
 import type { PartitionOffset, TopicPartition } from '../../client/node.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { printableJson } from '../../platform/text/printable.ts';
+import { printableJson } from '../../core/platform/text/printable.ts';
 
 const CHUNK_CHARS = 64 * 1024;
 

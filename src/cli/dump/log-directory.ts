@@ -1,11 +1,11 @@
 /** Reads the partitions and the checkpoint in a node's `log/` directory without modifying them. */
 
-import type { Disk } from '../../platform/ports.ts';
-import { decodeOffsets, type OffsetsCheckpoint } from '../../storage/log/checkpoints/checkpoint-format.ts';
-import { readIfExists } from '../../storage/log/files/file-helpers.ts';
-import { FilePool } from '../../storage/log/files/file-pool.ts';
-import { LogFiles } from '../../storage/log/files/log-files.ts';
-import { type Replay, type ReplayedLog, replayJournal } from '../../storage/log/journal/replay.ts';
+import type { Disk } from '../../core/platform/ports.ts';
+import { decodeOffsets, type OffsetsCheckpoint } from '../../core/storage/log/checkpoints/checkpoint-format.ts';
+import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
+import { FilePool } from '../../core/storage/log/files/file-pool.ts';
+import { LogFiles } from '../../core/storage/log/files/log-files.ts';
+import { type Replay, type ReplayedLog, replayJournal } from '../../core/storage/log/journal/replay.ts';
 
 export interface PartitionDirectory {
   readonly topicId: string;

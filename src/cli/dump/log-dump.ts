@@ -4,15 +4,15 @@
  * `producers`. The dump reports each corrupt range and continues after it.
  */
 
-import { asError } from '../../platform/as-error.ts';
-import type { Disk } from '../../platform/ports.ts';
-import { COMPRESSION, loadCodec } from '../../protocol/codecs/compression.ts';
-import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
-import { BatchLimitError, iterateRecords } from '../../protocol/records/record-decoder.ts';
-import type { ProducerSnapshot } from '../../storage/log/checkpoints/checkpoint-format.ts';
-import type { LogFiles } from '../../storage/log/files/log-files.ts';
-import type { Replay, ReplayedFile } from '../../storage/log/journal/replay.ts';
-import { classifyCorruption } from '../../storage/log/recovery/batch-scan.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Disk } from '../../core/platform/ports.ts';
+import { COMPRESSION, loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../core/protocol/records/record-batch.ts';
+import { BatchLimitError, iterateRecords } from '../../core/protocol/records/record-decoder.ts';
+import type { ProducerSnapshot } from '../../core/storage/log/checkpoints/checkpoint-format.ts';
+import type { LogFiles } from '../../core/storage/log/files/log-files.ts';
+import type { Replay, ReplayedFile } from '../../core/storage/log/journal/replay.ts';
+import { classifyCorruption } from '../../core/storage/log/recovery/batch-scan.ts';
 import { type BytesFormat, contentMembers } from '../record-json.ts';
 import type { JsonLines } from './json-lines.ts';
 import { fileName, listPartition, type PartitionDirectory, withFiles } from './log-directory.ts';

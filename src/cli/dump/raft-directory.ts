@@ -1,21 +1,21 @@
 /** Reads a node's `raft/` directory without modifying it. */
 
 import { existsSync } from 'node:fs';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { decodeSnapshot } from '../../core/cluster/metadata/snapshot.ts';
 import {
   listSnapshots,
   readSnapshot,
   type SnapshotHeader,
   snapshotName,
-} from '../../cluster/raft/snapshot-file.ts';
-import type { Entry } from '../../cluster/raft/types.ts';
-import { decodeFrame, isTornFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
-import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
+} from '../../core/cluster/raft/snapshot-file.ts';
+import type { Entry } from '../../core/cluster/raft/types.ts';
+import { decodeFrame, isTornFrame, type WalRecord } from '../../core/cluster/raft/wal-format.ts';
+import { walName, walSequences } from '../../core/cluster/raft/wal-recovery.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../node/metadata.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Disk } from '../../platform/ports.ts';
-import { readIfExists } from '../../storage/log/files/file-helpers.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Disk } from '../../core/platform/ports.ts';
+import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
 import { isMissing, readOnlyDisk } from './read-only-disk.ts';
 
 export interface ReadSnapshot {

@@ -1,6 +1,6 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises';
-import { nodeDisk } from '../../platform/disk/node-disk.ts';
-import { type Disk, DiskError, type DiskFile } from '../../platform/ports.ts';
+import { nodeDisk } from '../../core/platform/disk/node-disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../core/platform/ports.ts';
 
 /**
  * A read-only disk, on which write operations throw. It makes dumps safe on a running node, and lets them

@@ -1,7 +1,7 @@
-import { silentLogger } from '../../client/cluster/rpc.ts';
-import { setCodecLoader } from '../../protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../protocol/codecs/native.ts';
-import { readIfExists } from '../../storage/log/files/file-helpers.ts';
+import { silentLogger } from '../../core/client/cluster/rpc.ts';
+import { setCodecLoader } from '../../core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../core/protocol/codecs/native.ts';
+import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
 import { loadConfig } from '../node-config.ts';
 import { expandHome } from '../options.ts';
 import type { BytesFormat } from '../record-json.ts';

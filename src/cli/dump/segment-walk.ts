@@ -4,10 +4,10 @@ import {
   RECORD_BATCH_HEADER_BYTES,
   type RecordBatchHeader,
   readBatchHeader,
-} from '../../protocol/records/record-batch.ts';
-import type { LogFiles } from '../../storage/log/files/log-files.ts';
-import { scanBatches } from '../../storage/log/recovery/batch-scan.ts';
-import { inspectCorruption } from '../../storage/log/segments/segment-scan.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import type { LogFiles } from '../../core/storage/log/files/log-files.ts';
+import { scanBatches } from '../../core/storage/log/recovery/batch-scan.ts';
+import { inspectCorruption } from '../../core/storage/log/segments/segment-scan.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 

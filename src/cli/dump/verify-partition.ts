@@ -1,11 +1,11 @@
 /** Checks a log's index files and its epoch checkpoint against its segments. */
 
-import type { Disk } from '../../platform/ports.ts';
-import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/records/record-batch.ts';
-import type { OffsetsCheckpoint } from '../../storage/log/checkpoints/checkpoint-format.ts';
-import { readIfExists } from '../../storage/log/files/file-helpers.ts';
-import { type EpochStart, LeaderEpochs } from '../../storage/log/leader-epochs.ts';
-import { readIndexTrailer, SegmentIndex } from '../../storage/log/segments/segment-index.ts';
+import type { Disk } from '../../core/platform/ports.ts';
+import { lastOffsetOf, type RecordBatchHeader } from '../../core/protocol/records/record-batch.ts';
+import type { OffsetsCheckpoint } from '../../core/storage/log/checkpoints/checkpoint-format.ts';
+import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
+import { type EpochStart, LeaderEpochs } from '../../core/storage/log/leader-epochs.ts';
+import { readIndexTrailer, SegmentIndex } from '../../core/storage/log/segments/segment-index.ts';
 import { fileName } from './log-directory.ts';
 
 /**

@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs';
 import type { TopicPartition } from '../../client/node.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
 import { type CellOptions, countsIn } from '../../values/cell-reader.ts';
 import { expandHome } from '../options.ts';
 import { cellsOfLine, SEPARATORS } from '../produce/csv-records.ts';

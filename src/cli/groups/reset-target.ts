@@ -1,7 +1,7 @@
 /** Parses the target options of `groups reset-offsets`. */
 
-import type { OffsetResetTarget } from '../../client/admin/operation-types.ts';
-import { parseDuration } from '../../platform/time/duration.ts';
+import type { OffsetResetTarget } from '../../core/client/admin/operation-types.ts';
+import { parseDuration } from '../../core/platform/time/duration.ts';
 import type { CellOptions } from '../../values/cell-reader.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';

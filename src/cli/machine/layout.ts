@@ -1,6 +1,6 @@
 /** Derives the settings of a machine's nodes from one config. */
 import { join } from 'node:path';
-import type { NodeConfig } from '../../server/config/config.ts';
+import type { NodeConfig } from '../../core/server/config/config.ts';
 import { UsageError } from '../run.ts';
 
 /** Machines that are numbered 1, 2, 3 get distinct node ids, however many nodes each of them runs. */

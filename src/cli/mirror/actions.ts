@@ -1,32 +1,32 @@
 /** Runs the subcommands of `odradek mirror`, and prints their results. */
 
 import { hostname } from 'node:os';
-import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
-import type { MirrorStatus } from '../../client/admin/operation-types.ts';
-import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
-import type { SchemaOptions } from '../../connectors/mirror/migration-checks.ts';
-import { describeMirrors, reportFailure, runMirror } from '../../connectors/mirror/mirror.ts';
-import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
-import { RecordSchemas } from '../../connectors/mirror/record-schemas.ts';
-import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
-import { RemoteRegistry } from '../../connectors/mirror/remote-registry.ts';
-import { readRegistry } from '../../connectors/mirror/schema-import.ts';
+import { mirrorStatusOf } from '../../mirrors/client/mirrors.ts';
+import type { MirrorStatus } from '../../core/client/admin/operation-types.ts';
+import type { PromotedTopic } from '../../mirrors/runner/choice.ts';
+import type { SchemaOptions } from '../../mirrors/runner/migration-checks.ts';
+import { describeMirrors, reportFailure, runMirror } from '../../mirrors/runner/mirror.ts';
+import { promote as promoteTopics } from '../../mirrors/runner/promote.ts';
+import { RecordSchemas } from '../../mirrors/runner/record-schemas.ts';
+import type { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
+import { RemoteRegistry } from '../../mirrors/runner/remote-registry.ts';
+import { readRegistry } from '../../mirrors/runner/schema-import.ts';
 import {
   connectionKeys,
   type MirrorSettings,
   mirrorKeys,
   mirrorSettingsOf,
-} from '../../connectors/mirror/settings.ts';
-import { STANDBY_DEFAULTS } from '../../connectors/mirror/standby/follower.ts';
-import { verifyMigration, verify as verifyTopics } from '../../connectors/mirror/verify.ts';
+} from '../../mirrors/runner/settings.ts';
+import { STANDBY_DEFAULTS } from '../../mirrors/runner/standby/follower.ts';
+import { verifyMigration, verify as verifyTopics } from '../../mirrors/runner/verify.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
-import { asError } from '../../platform/as-error.ts';
-import { warnOfDefault, withEdition } from '../../platform/editions.ts';
-import { createLogger } from '../../platform/logging/logger.ts';
-import type { Logger } from '../../platform/ports.ts';
-import { collectLessOften } from '../../platform/process/v8-flags.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { MIRROR_STATE, type MirrorsDescription } from '../../protocol/messages/mirror.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import type { Logger } from '../../core/platform/ports.ts';
+import { collectLessOften } from '../../core/platform/process/v8-flags.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { MIRROR_STATE, type MirrorsDescription } from '../../mirrors/protocol/messages/mirror.ts';
 import { ProgressLine } from '../backup/progress-line.ts';
 import { overridesOf, withConfigFile, withHealthCheck } from '../connector.ts';
 import { interruption } from '../interrupt.ts';

@@ -2,11 +2,11 @@
 
 import { readFileSync } from 'node:fs';
 import { Odradek } from '../../client/node.ts';
-import { addressesOf } from '../../client/options.ts';
-import { kafkaSource } from '../../connectors/mirror/kafka-source.ts';
-import { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
-import { asError } from '../../platform/as-error.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
+import { addressesOf } from '../../core/client/options.ts';
+import { kafkaSource } from '../../mirrors/runner/kafka-source.ts';
+import { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
 import { withConnection } from '../connection.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';

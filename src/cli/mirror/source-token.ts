@@ -3,9 +3,9 @@
 import { exec } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { asError } from '../../platform/as-error.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
 

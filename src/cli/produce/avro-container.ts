@@ -1,9 +1,9 @@
 /** Reads an Avro object container file for `produce --input avro` (Avro 1.12, "Object Container Files"). */
 
 import { crc32, inflateRawSync } from 'node:zlib';
-import { asError } from '../../platform/as-error.ts';
-import { textOf } from '../../platform/text/text-encoding.ts';
-import { snappyLength, snappyUncompress } from '../../protocol/codecs/snappy-block.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { textOf } from '../../core/platform/text/text-encoding.ts';
+import { snappyLength, snappyUncompress } from '../../core/protocol/codecs/snappy-block.ts';
 import { avroDecoder } from '../../schemas/serdes/avro/codec.ts';
 import { Input } from '../../schemas/serdes/bytes.ts';
 import type { Value } from '../../values/value.ts';

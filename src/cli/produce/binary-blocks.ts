@@ -1,6 +1,6 @@
 /** Limits and helpers shared by the Avro and Parquet readers. */
 
-import { zstdCodec } from '../../protocol/codecs/zstd.ts';
+import { zstdCodec } from '../../core/protocol/codecs/zstd.ts';
 
 /**
  * The size limit for an Avro block or a Parquet page, so that a corrupt size cannot exhaust memory. Writers

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { CellReader, columnType, holdsText } from '../../values/cell-reader.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { unescapeCell } from '../../values/csv-cells.ts';

@@ -1,7 +1,7 @@
 /** Reads the input of `produce` in the selected format. The readers of row formats are loaded on demand. */
 
-import { nearest } from '../../platform/text/nearest.ts';
-import { utf8Of } from '../../platform/text/text-encoding.ts';
+import { nearest } from '../../core/platform/text/nearest.ts';
+import { utf8Of } from '../../core/platform/text/text-encoding.ts';
 import type { Type } from '../../values/type.ts';
 import { bare, isFields } from '../../values/value.ts';
 import { UsageError } from '../run.ts';

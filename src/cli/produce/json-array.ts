@@ -3,7 +3,7 @@
  * does any other top-level JSON value, as in the indented output of `jq`.
  */
 
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { parseJson } from '../../values/json.ts';
 import { isJsonSpace, JsonSplitter } from '../../values/json-splitter.ts';
 import type { Value } from '../../values/value.ts';

@@ -1,4 +1,4 @@
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { parseJson } from '../../values/json.ts';
 import { type Fields, isFields, type Value } from '../../values/value.ts';
 import { asBuffer } from '../record-json.ts';

@@ -1,6 +1,6 @@
 /** Parses each line (or other delimited piece) of the input of `produce` into a record. */
 
-import { TEXT_ENCODINGS } from '../../platform/text/text-encoding.ts';
+import { TEXT_ENCODINGS } from '../../core/platform/text/text-encoding.ts';
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
 import { UsageError } from '../run.ts';

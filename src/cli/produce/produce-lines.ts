@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
-import type { RecordMetadata } from '../../client/producer/record.ts';
-import { asError } from '../../platform/as-error.ts';
+import type { RecordMetadata } from '../../core/client/producer/record.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { LatencyHistogram } from './latency-histogram.ts';
 import {
   type Batches,

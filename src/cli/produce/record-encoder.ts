@@ -1,7 +1,7 @@
 /** Turns the keys and values of the input into bytes: with a schema of the registry, or as text. */
 
-import { asError } from '../../platform/as-error.ts';
-import { textOf, unmarked } from '../../platform/text/text-encoding.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { textOf, unmarked } from '../../core/platform/text/text-encoding.ts';
 import type { SubjectEncoder, TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { headerName, type SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { type CellOptions, CellReader } from '../../values/cell-reader.ts';

@@ -1,7 +1,7 @@
 /** Finds the records that the brokers would reject, so that a file fails before any of it is sent. */
 
 import type { ConfigDescription } from '../../client/node.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/records/record-batch.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../core/protocol/records/record-batch.ts';
 import type { LineRecord } from './line-record.ts';
 
 /**

@@ -4,7 +4,7 @@ import type {
   ListDeadLettersOptions,
   RemovedDeadLetters,
 } from '../../client/node.ts';
-import { printableJson } from '../../platform/text/printable.ts';
+import { printableJson } from '../../core/platform/text/printable.ts';
 import { command } from '../command.ts';
 import { interruption } from '../interrupt.ts';
 import { flag, parsed, repeated } from '../options.ts';

@@ -1,5 +1,5 @@
 import type { DelayedJob, JobSchedule } from '../../client/node.ts';
-import { printable, printableJson } from '../../platform/text/printable.ts';
+import { printable, printableJson } from '../../core/platform/text/printable.ts';
 import { command } from '../command.ts';
 import { flag, required } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';

@@ -1,8 +1,8 @@
-import { stringifyExact } from '../../client/exact-json.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
-import { lastStackOf, nameOf, withoutLog } from '../../client/queue/tracking/job-details.ts';
-import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
+import { lastStackOf, nameOf, withoutLog } from '../../queues/client/tracking/job-details.ts';
+import { printable, printableJson, printableLines } from '../../core/platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
 import { command } from '../command.ts';
 import { flag, required } from '../options.ts';

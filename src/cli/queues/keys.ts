@@ -1,4 +1,4 @@
-import { LISTED_KEYS_MAX } from '../../protocol/messages/list-share-keys.ts';
+import { LISTED_KEYS_MAX } from '../../queues/protocol/messages/list-share-keys.ts';
 import { printJson } from '../../values/json.ts';
 import { command } from '../command.ts';
 import { int } from '../options.ts';

@@ -1,8 +1,8 @@
-import { stringifyExact } from '../../client/exact-json.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
 import type { JobRecord, JobState } from '../../client/node.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
-import { printableJson } from '../../platform/text/printable.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
+import { printableJson } from '../../core/platform/text/printable.ts';
+import { JOB_STATES } from '../../queues/protocol/messages/list-jobs.ts';
 import { command } from '../command.ts';
 import { optionalFlag } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';

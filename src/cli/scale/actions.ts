@@ -1,14 +1,14 @@
 /** Executes the commands that start, show and cancel an operation. The cluster runs it, so they only wait for it. */
 
-import { disagreementsOf } from '../../client/admin/health/disagreements.ts';
-import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
-import { readClusterState } from '../../client/admin/rebalance/cluster-operations.ts';
-import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { type Goal, goalOf, isFinal, nameOf } from '../../protocol/scaling/operation.ts';
-import { checkNodes, previewOf } from '../../protocol/scaling/requests.ts';
-import type { ClusterOperation, ClusterOperationGoal } from '../../protocol/scaling/types.ts';
+import { disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
+import { describeFailureImpacts } from '../../core/client/admin/health/redundancy.ts';
+import { readClusterState } from '../../core/client/admin/rebalance/cluster-operations.ts';
+import { singleCopyWarning } from '../../core/client/admin/rebalance/single-copies.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { type Goal, goalOf, isFinal, nameOf } from '../../core/protocol/scaling/operation.ts';
+import { checkNodes, previewOf } from '../../core/protocol/scaling/requests.ts';
+import type { ClusterOperation, ClusterOperationGoal } from '../../core/protocol/scaling/types.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import {
   CORDONED,

@@ -1,10 +1,10 @@
 /** Confirms that a drained node is empty, and names the operator's next step. */
 
-import { hiddenReplicasText } from '../../client/admin/rebalance/placement.ts';
-import { CONFIRMED } from '../../client/cluster/own-changes.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { Metadata } from '../../protocol/messages/metadata.ts';
+import { hiddenReplicasText } from '../../core/client/admin/rebalance/placement.ts';
+import { CONFIRMED } from '../../core/client/cluster/own-changes.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { Metadata } from '../../core/protocol/messages/metadata.ts';
 import type { Connection } from '../connection.ts';
 import { say } from '../output.ts';
 

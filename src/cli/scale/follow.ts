@@ -1,10 +1,10 @@
 /** Shows the progress of an operation until it ends. */
 
-import { nodeClock } from '../../platform/time/clock.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { hasDefaultThrottle, isFinal } from '../../protocol/scaling/operation.ts';
-import type { ClusterOperation, ClusterOperationObstacle } from '../../protocol/scaling/types.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { hasDefaultThrottle, isFinal } from '../../core/protocol/scaling/operation.ts';
+import type { ClusterOperation, ClusterOperationObstacle } from '../../core/protocol/scaling/types.ts';
 import { ProgressLine } from '../execute-reassignments.ts';
 import { interruption } from '../interrupt.ts';
 import { note, noteOnce, say } from '../output.ts';

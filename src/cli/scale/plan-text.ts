@@ -1,14 +1,14 @@
 /** Formats the plan of `cluster scale` and `cluster remove`. */
 
-import { toReassignment } from '../../client/admin/rebalance/placement.ts';
-import { addTo } from '../../client/grouping.ts';
+import { toReassignment } from '../../core/client/admin/rebalance/placement.ts';
+import { addTo } from '../../core/client/grouping.ts';
 import type { PlannedReassignment } from '../../client/node.ts';
-import type { ClusterState } from '../../protocol/scaling/cluster-state.ts';
-import type { PlacedPartition } from '../../protocol/scaling/layout.ts';
-import { afterMoves } from '../../protocol/scaling/plan.ts';
-import { listOf } from '../../protocol/scaling/planner.ts';
-import { type ClusterPlan, MIN_ISR } from '../../protocol/scaling/target.ts';
-import type { ClusterOperationMove } from '../../protocol/scaling/types.ts';
+import type { ClusterState } from '../../core/protocol/scaling/cluster-state.ts';
+import type { PlacedPartition } from '../../core/protocol/scaling/layout.ts';
+import { afterMoves } from '../../core/protocol/scaling/plan.ts';
+import { listOf } from '../../core/protocol/scaling/planner.ts';
+import { type ClusterPlan, MIN_ISR } from '../../core/protocol/scaling/target.ts';
+import type { ClusterOperationMove } from '../../core/protocol/scaling/types.ts';
 import { movesJson } from '../execute-reassignments.ts';
 import { table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';

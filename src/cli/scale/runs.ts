@@ -1,17 +1,17 @@
 /** The two places in which an operation can run: on the controller or, below its feature level, in this process. */
 
-import { readClusterState } from '../../client/admin/rebalance/cluster-operations.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
-import type { ClusterState } from '../../protocol/scaling/cluster-state.ts';
-import { type Change, nextStep, type Step } from '../../protocol/scaling/machine.ts';
-import { type Goal, nameOf, type Operation } from '../../protocol/scaling/operation.ts';
-import { planOperation } from '../../protocol/scaling/planner.ts';
-import { Progress } from '../../protocol/scaling/progress.ts';
-import { checkNodes, startOperation } from '../../protocol/scaling/requests.ts';
-import { DEFAULT_FACTOR, MIN_ISR } from '../../protocol/scaling/target.ts';
-import type { ClusterOperation } from '../../protocol/scaling/types.ts';
+import { readClusterState } from '../../core/client/admin/rebalance/cluster-operations.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
+import type { ClusterState } from '../../core/protocol/scaling/cluster-state.ts';
+import { type Change, nextStep, type Step } from '../../core/protocol/scaling/machine.ts';
+import { type Goal, nameOf, type Operation } from '../../core/protocol/scaling/operation.ts';
+import { planOperation } from '../../core/protocol/scaling/planner.ts';
+import { Progress } from '../../core/protocol/scaling/progress.ts';
+import { checkNodes, startOperation } from '../../core/protocol/scaling/requests.ts';
+import { DEFAULT_FACTOR, MIN_ISR } from '../../core/protocol/scaling/target.ts';
+import type { ClusterOperation } from '../../core/protocol/scaling/types.ts';
 import type { Connection } from '../connection.ts';
 import { CORDONED, throwIfRejected } from '../execute-reassignments.ts';
 import { note } from '../output.ts';

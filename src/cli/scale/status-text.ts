@@ -1,8 +1,8 @@
 /** Formats the status of an operation. */
 
-import { partitionName } from '../../client/topic-partition.ts';
-import { nameOf } from '../../protocol/scaling/operation.ts';
-import type { ClusterOperation, ClusterOperationState } from '../../protocol/scaling/types.ts';
+import { partitionName } from '../../core/client/topic-partition.ts';
+import { nameOf } from '../../core/protocol/scaling/operation.ts';
+import type { ClusterOperation, ClusterOperationState } from '../../core/protocol/scaling/types.ts';
 import { partitionsText } from '../execute-reassignments.ts';
 import { table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';

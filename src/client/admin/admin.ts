@@ -1,21 +1,21 @@
 /** The exported admin client: `CoreAdmin` with the calls for queues, share groups, streams, mirrors and backups. */
 
-import type { Cluster } from '../cluster/cluster.ts';
-import type { PartitionOffset } from '../consumer/options.ts';
-import type { CallbackOptions, CallOptions } from '../waiting.ts';
-import { listOf } from './arguments.ts';
-import { AdminCalls } from './calls.ts';
-import { CoreAdmin } from './core-admin.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import type { PartitionOffset } from '../../core/client/consumer/options.ts';
+import type { CallbackOptions, CallOptions } from '../../core/client/waiting.ts';
+import { listOf } from '../../core/client/admin/arguments.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { CoreAdmin } from '../../core/client/admin/core-admin.ts';
 import type {
   BackupStatus,
   MirrorStatus,
   ShareGroupOffset,
   StreamsGroupDescription,
   StreamsReset,
-} from './operation-types.ts';
-import type { DrainedJobs, DrainOptions, FoundJob } from './queues/job-control-types.ts';
-import type { JobPage, ListJobsOptions } from './queues/job-types.ts';
-import type { ListQueueKeysOptions, QueueKeys } from './queues/keys.ts';
+} from '../../core/client/admin/operation-types.ts';
+import type { DrainedJobs, DrainOptions, FoundJob } from '../../queues/client/admin/job-control-types.ts';
+import type { JobPage, ListJobsOptions } from '../../queues/client/admin/job-types.ts';
+import type { ListQueueKeysOptions, QueueKeys } from '../../queues/client/admin/keys.ts';
 import type {
   DeadLetterPage,
   DeadLetterSelection,
@@ -23,11 +23,11 @@ import type {
   QueueDescription,
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
-} from './queues/types.ts';
-import type { AdminOptions, DescribeOptions } from './types.ts';
+} from '../../queues/client/admin/types.ts';
+import type { AdminOptions, DescribeOptions } from '../../core/client/admin/types.ts';
 
 const operations = () => import('./operations.ts');
-const queues = () => import('./queues/queues.ts');
+const queues = () => import('../../queues/client/admin/queues.ts');
 
 /**
  * Manages topics, configs, groups, queues, partition placement, transactions, quotas, ACLs and users. Create one with
@@ -164,7 +164,7 @@ export class Admin extends CoreAdmin {
    */
   listQueueKeys(queue: string, options: ListQueueKeysOptions = {}): Promise<QueueKeys> {
     return this.#calls.run(options, async (calls) =>
-      (await import('./queues/keys.ts')).listQueueKeys(calls, queue, options),
+      (await import('../../queues/client/admin/keys.ts')).listQueueKeys(calls, queue, options),
     );
   }
 

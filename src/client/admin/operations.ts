@@ -3,18 +3,18 @@
  * in a separate chunk.
  */
 
-import type { PartitionOffset } from '../consumer/options.ts';
-import type { AdminCalls } from './calls.ts';
-import type { ShareGroupOffset } from './operation-types.ts';
-import type { AdminRequests, OtherGroups } from './requests.ts';
-import { findShareGroup } from './share-groups.ts';
-import { metadataOfMovedOffset } from './streams-semantics.ts';
+import type { PartitionOffset } from '../../core/client/consumer/options.ts';
+import type { AdminCalls } from '../../core/client/admin/calls.ts';
+import type { ShareGroupOffset } from '../../core/client/admin/operation-types.ts';
+import type { AdminRequests, OtherGroups } from '../../core/client/admin/requests.ts';
+import { findShareGroup } from '../../queues/client/admin/share-groups.ts';
+import { metadataOfMovedOffset } from '../../streams/admin/streams-semantics.ts';
 
-export { describeBackups } from './backups.ts';
-export * from './core-operations.ts';
-export { describeMirrors } from './mirrors.ts';
-export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';
-export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';
+export { describeBackups } from '../../backups/client/backups.ts';
+export * from '../../core/client/admin/core-operations.ts';
+export { describeMirrors } from '../../mirrors/client/mirrors.ts';
+export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from '../../queues/client/admin/share-groups.ts';
+export { describeStreamsGroup, resetStreamsGroup } from '../../streams/admin/streams-groups.ts';
 
 interface ShareRequests {
   isShareGroup(groupId: string): Promise<boolean>;

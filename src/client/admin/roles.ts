@@ -3,27 +3,27 @@
  * because the prefix `mail.` would also open the queue `mail.eu`.
  */
 
-import { CLUSTER_NAME, WILDCARD } from '../../protocol/access/access.ts';
+import { CLUSTER_NAME, WILDCARD } from '../../core/protocol/access/access.ts';
 import {
   callPermissionsOf,
   markerNameOf,
   parseMarkerName,
   type StoredGrant,
-} from '../../protocol/access/roles.ts';
-import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
-import { progressTopicOf } from '../../protocol/reading/progress.ts';
-import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/topics/internal-topics.ts';
+} from '../../core/protocol/access/roles.ts';
+import { DIVERGED_PREFIX } from '../../mirrors/protocol/messages/rewind.ts';
+import { progressTopicOf } from '../../core/protocol/reading/progress.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 import {
   deadEventsOf,
   inboxOf,
   REQUESTS_SUFFIX,
   requestsOf,
   topicOf,
-} from '../../protocol/topics/nest-names.ts';
-import { topicNameProblem } from '../../protocol/topics/topic-name.ts';
-import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../queue/names.ts';
-import { semanticsTopicOf } from './streams-semantics.ts';
-import type { AclEntry, AclOperation } from './types.ts';
+} from '../../core/protocol/topics/nest-names.ts';
+import { topicNameProblem } from '../../core/protocol/topics/topic-name.ts';
+import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../../queues/client/names.ts';
+import { semanticsTopicOf } from '../../streams/admin/streams-semantics.ts';
+import type { AclEntry, AclOperation } from '../../core/client/admin/types.ts';
 
 /** The options of a grant that list names. */
 export const LIST_OPTIONS = [

@@ -1,11 +1,11 @@
 /** Validates and builds a job as BullMQ's `Queue.add` does, without that package. */
 
-import { between, knownOptions, object, ofType, orNull, type Rule, rule } from '../../client/option-rules.ts';
-import { trackedId } from '../../client/queue/adding/job-options.ts';
+import { between, knownOptions, object, ofType, orNull, type Rule, rule } from '../../core/client/option-rules.ts';
+import { trackedId } from '../../queues/client/adding/job-options.ts';
 import { newJobOf, numberOf } from '../../integrations/bullmq/jobs.ts';
 import { queueNameOf } from '../../integrations/bullmq/names.ts';
-import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import type { NewJob } from '../../protocol/queues/job-calls.ts';
+import { utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
+import type { NewJob } from '../../queues/protocol/job-calls.ts';
 import type { BullMqJobOptions } from './bullmq-types.ts';
 
 /** The limit of a job's data, and of its options, in a status topic with the default `max.message.bytes`. */

@@ -1,6 +1,6 @@
 /** Runs statements through the caller's database driver. Drivers are recognized by shape, so none is imported. */
 
-import { ClientError } from '../../client/errors.ts';
+import { ClientError } from '../../core/client/errors.ts';
 
 /**
  * A `pg` client, or the transaction object of postgres.js, Drizzle, Kysely, Prisma, TypeORM (its manager or

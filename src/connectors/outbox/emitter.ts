@@ -5,8 +5,8 @@
  * No statement needs a setting, a lock or a savepoint, so all work behind a pooler.
  */
 
-import { ClientError } from '../../client/errors.ts';
-import { EDITION } from '../../platform/editions.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { EDITION } from '../../core/platform/editions.ts';
 import type { Driver } from './drivers.ts';
 import { WAL_STATES } from './readers.ts';
 import {

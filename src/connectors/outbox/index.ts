@@ -3,25 +3,25 @@
  * @packageDocumentation
  */
 
-import { ClientError } from '../../client/errors.ts';
-import { type OnLoss, stringifyExact } from '../../client/exact-json.ts';
-import { type JsonOptions, jsonOptions, lossHandler } from '../../client/json-options.ts';
-import { check, editionRule, knownOptions, ofType } from '../../client/option-rules.ts';
-import type { HeadersInput } from '../../client/producer/record.ts';
-import { headersOf } from '../../client/producer/record-serializer.ts';
-import type { JobOptions } from '../../client/queue/adding/add-types.ts';
-import { deduplicationOf } from '../../client/queue/adding/job-options.ts';
-import type { JobPriority } from '../../client/queue/types.ts';
-import type { Omissible } from '../../client/queue/unchecked-types.ts';
-import { string, tagOf, text } from '../../client/serde.ts';
-import type { Tracing } from '../../client/tracing.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { type OnLoss, stringifyExact } from '../../core/client/exact-json.ts';
+import { type JsonOptions, jsonOptions, lossHandler } from '../../core/client/json-options.ts';
+import { check, editionRule, knownOptions, ofType } from '../../core/client/option-rules.ts';
+import type { HeadersInput } from '../../core/client/producer/record.ts';
+import { headersOf } from '../../core/client/producer/record-serializer.ts';
+import type { JobOptions } from '../../queues/client/adding/add-types.ts';
+import { deduplicationOf } from '../../queues/client/adding/job-options.ts';
+import type { JobPriority } from '../../queues/client/types.ts';
+import type { Omissible } from '../../queues/client/unchecked-types.ts';
+import { string, tagOf, text } from '../../core/client/serde.ts';
+import type { Tracing } from '../../core/client/tracing.ts';
 import { clamped } from '../../integrations/bullmq/jobs.ts';
 import { prefixOf } from '../../integrations/bullmq/redis-options.ts';
-import { asError } from '../../platform/as-error.ts';
-import { browserClock, browserRandom } from '../../platform/browser.ts';
-import { type EditionOption, withEdition } from '../../platform/editions.ts';
-import { uuidFrom } from '../../protocol/bytes/uuid.ts';
-import { receiptKeyOf } from '../../protocol/queues/job-receipts.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { browserClock, browserRandom } from '../../core/platform/browser.ts';
+import { type EditionOption, withEdition } from '../../core/platform/editions.ts';
+import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
+import { receiptKeyOf } from '../../queues/protocol/job-receipts.ts';
 import { base64Of } from '../../values/base64.ts';
 import type { BullMqOutbox, BullMqQueueOptions } from './bullmq-types.ts';
 import { driverOf, type OutboxTransaction } from './drivers.ts';

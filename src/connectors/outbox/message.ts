@@ -1,6 +1,6 @@
 /** Parses an outbox message. Any database role can write one, so nothing in it is trusted. */
 
-import type { JobOptions } from '../../client/queue/adding/add-types.ts';
+import type { JobOptions } from '../../queues/client/adding/add-types.ts';
 import {
   checkOptions,
   checkTracked,
@@ -9,10 +9,10 @@ import {
   placeOf,
   timingOf,
   trackedId,
-} from '../../client/queue/adding/job-options.ts';
-import { string } from '../../client/serde.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { NewJob } from '../../protocol/queues/job-calls.ts';
+} from '../../queues/client/adding/job-options.ts';
+import { string } from '../../core/client/serde.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { NewJob } from '../../queues/protocol/job-calls.ts';
 import { bytesOfBase64 } from '../../values/base64.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';

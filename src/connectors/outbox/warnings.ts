@@ -1,7 +1,7 @@
 /** Explains why a message may not be delivered, and limits how often the process says so. */
 
-import { browserClock } from '../../platform/browser.ts';
-import { consoleLogger } from '../../platform/logging/console-logger.ts';
+import { browserClock } from '../../core/platform/browser.ts';
+import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
 import type { WalState } from './readers.ts';
 
 const WARNING_INTERVAL_MS = 60_000;

@@ -1,11 +1,11 @@
 /** Opens connections to the primary among the hosts of a URL. It changes no setting of their sessions. */
 
 import type { Client, ClientConfig } from 'pg';
-import { asError } from '../../platform/as-error.ts';
-import { environment } from '../../platform/process/environment.ts';
-import { checkPeer } from '../../platform/process/peers.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { environment } from '../../core/platform/process/environment.ts';
+import { checkPeer } from '../../core/platform/process/peers.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { peerImportError } from '../runtime/errors.ts';
 import { hostsOf } from './hosts.ts';
 import { type PasswordSettings, passwordReaderOf } from './password.ts';

@@ -5,8 +5,8 @@
  */
 
 import type { Client } from 'pg';
-import type { Logger } from '../../platform/ports.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import type { Logger } from '../../core/platform/ports.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { announcedPidOf, type ClientFactory, disconnect } from './client-factory.ts';
 import { EQUALS, operator, WITH_CATALOG_PATH } from './names.ts';
 import { faultOf, stateOf } from './sql-states.ts';

@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import * as z from 'zod';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { SetupError } from '../runtime/errors.ts';
 
 /** PostgreSQL accepts no longer password or token. */

@@ -1,6 +1,6 @@
 /** Classifies PostgreSQL and connection errors (PostgreSQL manual, Appendix A, "Error Codes"). */
 
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 
 /**
  * The category of a PostgreSQL error. `again` is transient and is retried, `record` means that the row can

@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import type { ClientConfig } from 'pg';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { SetupError } from '../runtime/errors.ts';
 
 /** The connection attempts to make for each `sslmode`, in order: true for TLS, and false for plaintext. */

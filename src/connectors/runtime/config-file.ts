@@ -8,7 +8,7 @@ import {
   parseYaml,
   withVariables,
   writtenText,
-} from '../../platform/text/config-yaml.ts';
+} from '../../core/platform/text/config-yaml.ts';
 import { SetupError } from './errors.ts';
 
 /** Without one of these keys, a connector selects everything or chooses by itself. An empty list must not mean that. */

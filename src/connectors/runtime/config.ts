@@ -1,10 +1,10 @@
 /** Validates the configuration of a source, a sink or a mirror. */
 
 import * as z from 'zod';
-import { EDITION } from '../../platform/editions.ts';
-import { booleanOf } from '../../platform/text/booleans.ts';
-import { didYouMean } from '../../platform/text/nearest.ts';
-import { keyWithoutValue } from '../../platform/text/passwords.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { booleanOf } from '../../core/platform/text/booleans.ts';
+import { didYouMean } from '../../core/platform/text/nearest.ts';
+import { keyWithoutValue } from '../../core/platform/text/passwords.ts';
 
 export const editionKey = z
   .int()

@@ -1,11 +1,11 @@
 /** The HTTP endpoint of a connector: its metrics, and its liveness and readiness probes. */
 
 import { createServer } from 'node:http';
-import { asError } from '../../platform/as-error.ts';
-import { measureProcess } from '../../platform/metrics/process-metrics.ts';
-import { PrometheusMeter } from '../../platform/metrics/prometheus.ts';
-import type { Meter } from '../../platform/ports.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { measureProcess } from '../../core/platform/metrics/process-metrics.ts';
+import { PrometheusMeter } from '../../core/platform/metrics/prometheus.ts';
+import type { Meter } from '../../core/platform/ports.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
 import type { EndpointSettings } from './config.ts';
 import { SetupError } from './errors.ts';
 

@@ -1,7 +1,7 @@
-import { asError } from '../../platform/as-error.ts';
-import type { Logger } from '../../platform/ports.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { withoutPasswords } from '../../platform/text/passwords.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Logger } from '../../core/platform/ports.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { withoutPasswords } from '../../core/platform/text/passwords.ts';
 
 /** The errors that stop a connector. */
 

@@ -6,8 +6,8 @@ import {
   deferredOf,
   NEXT_FILE_PREFIX,
   withPause,
-} from '../../client/sink-commits.ts';
-import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
+} from '../../core/client/sink-commits.ts';
+import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
 import type { Pause } from './pauses.ts';
 import type { SinkPartition } from './store.ts';
 

@@ -1,8 +1,8 @@
 /** The keys of a sink that have no safe default, because a log of events and a table require different values. */
 
-import { warnOfDefault } from '../../platform/editions.ts';
-import { warnOnce } from '../../platform/logging/console-logger.ts';
-import type { Logger } from '../../platform/ports.ts';
+import { warnOfDefault } from '../../core/platform/editions.ts';
+import { warnOnce } from '../../core/platform/logging/console-logger.ts';
+import type { Logger } from '../../core/platform/ports.ts';
 import { COLUMNS_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import type { SinkConfig } from './config.ts';
 import { SinkError } from './errors.ts';

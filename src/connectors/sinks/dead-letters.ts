@@ -1,13 +1,13 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
-import { lineageOf } from '../../client/cluster/lineage.ts';
-import { ensureTopic } from '../../client/ensure-topic.ts';
-import { hasCode, sendFitted } from '../../client/fitted-send.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
+import { ensureTopic } from '../../core/client/ensure-topic.ts';
+import { hasCode, sendFitted } from '../../core/client/fitted-send.ts';
 import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
-import { DEAD_LETTERS_PREFIX } from '../../client/sink-commits.ts';
-import { nodeRandom } from '../../platform/crypto/random.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
+import { DEAD_LETTERS_PREFIX } from '../../core/client/sink-commits.ts';
+import { nodeRandom } from '../../core/platform/crypto/random.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';

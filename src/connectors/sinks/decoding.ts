@@ -1,8 +1,8 @@
 /** Decodes the keys and values of records into the typed value model. */
 
-import type { JsonContext } from '../../client/json-options.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import { text } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { ValueError } from '../../values/errors.ts';
 import { parseJson } from '../../values/json.ts';
 import { ANY, type Type } from '../../values/type.ts';

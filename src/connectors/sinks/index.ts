@@ -4,10 +4,10 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
-import { bounded, type CallOptions } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
-import { warnOfDefault, withEdition } from '../../platform/editions.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
+import { bounded, type CallOptions } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
 import { logFailure } from '../runtime/errors.ts';
 import { checkChoices, tableWarner } from './choices.ts';

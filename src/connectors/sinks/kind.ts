@@ -1,5 +1,5 @@
 import type * as z from 'zod';
-import type { Logger, Meter } from '../../platform/ports.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import type { CommonSettings, KindKeys } from './settings.ts';
 import type { SinkRecord, Store } from './store.ts';
 

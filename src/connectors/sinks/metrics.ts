@@ -1,4 +1,4 @@
-import type { Metric } from '../../platform/ports.ts';
+import type { Metric } from '../../core/platform/ports.ts';
 
 /** The metrics of a sink process, listed in docs/reference/sinks.md. */
 export const SINK_METRICS = {

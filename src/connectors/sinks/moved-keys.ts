@@ -4,13 +4,13 @@
  * that is outside the current partition of its key, it therefore reads the later tombstones of the whole topic.
  */
 
-import { hasCode } from '../../client/fitted-send.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
 import type { Consumer, Odradek } from '../../client/node.ts';
-import type { PolledRecord } from '../../client/task-loop.ts';
-import type { Logger } from '../../platform/ports.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
-import { isNewer, type RecordPlace } from '../../protocol/keys/newest-record.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import type { Logger } from '../../core/platform/ports.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
+import { isNewer, type RecordPlace } from '../../core/protocol/keys/newest-record.ts';
 
 const TOMBSTONES_MAX = 500_000;
 /** The tombstones and the config of a topic are forgotten once no record has needed them for this long. */

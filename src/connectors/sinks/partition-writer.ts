@@ -9,8 +9,8 @@
  */
 
 import type { TopicPartition } from '../../client/node.ts';
-import type { PolledRecord } from '../../client/task-loop.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
 import { shortened } from '../runtime/records.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import { markOf } from './dead-letters.ts';

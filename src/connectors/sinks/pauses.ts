@@ -1,10 +1,10 @@
 /** For `onFailure: pause`: decides which failures concern only one partition, and when that is tried again. */
 
-import type { ShownPause } from '../../client/sink-commits.ts';
-import { asError } from '../../platform/as-error.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { backoffMs } from '../../platform/time/retry.ts';
+import type { ShownPause } from '../../core/client/sink-commits.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { backoffMs } from '../../core/platform/time/retry.ts';
 import { ConnectorError } from '../runtime/errors.ts';
 import { SinkError } from './errors.ts';
 import { hasLostMembership } from './retrying.ts';

@@ -7,7 +7,7 @@
  * records that it has already stored, and never mistakes a new record for a lost one.
  */
 
-import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
+import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from './store.ts';
 
 /** The offsets of a partition that were first written to one topic. */

@@ -1,9 +1,9 @@
-import { mustRejoin } from '../../client/errors.ts';
+import { mustRejoin } from '../../core/client/errors.ts';
 import { ClientError } from '../../client/node.ts';
-import { asError, isError } from '../../platform/as-error.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { backoffMs, retry } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { asError, isError } from '../../core/platform/as-error.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { backoffMs, retry } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { ConnectorError } from '../runtime/errors.ts';
 import { rethrowForSink, SinkError } from './errors.ts';
 

@@ -1,7 +1,7 @@
 /** Defines the configuration keys common to all sinks, and validates a sink's configuration. */
 
 import * as z from 'zod';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { checkedConfig, editionKey, endpointKeys } from '../runtime/config.ts';
 import { SinkError } from './errors.ts';
 

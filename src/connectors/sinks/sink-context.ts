@@ -1,10 +1,10 @@
 /** What the parts of a running sink share: its consumer, its store, and the retries around calls to both. */
 
 import type { Consumer, Odradek, TopicPartition } from '../../client/node.ts';
-import { SINK_COMMIT, WRITTEN_COMMIT } from '../../client/sink-commits.ts';
-import type { PolledRecord } from '../../client/task-loop.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
+import { SINK_COMMIT, WRITTEN_COMMIT } from '../../core/client/sink-commits.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { DestinationChecks } from './destination-checks.ts';

@@ -11,8 +11,8 @@
  * - rewound (`isRewound`): the destination has lost its data, so the partition starts again before the next poll.
  */
 
-import { lineageOf } from '../../client/cluster/lineage.ts';
-import { isRetriable } from '../../client/errors.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
+import { isRetriable } from '../../core/client/errors.ts';
 import { ClientError, type Odradek, type TopicPartition } from '../../client/node.ts';
 import {
   DEFERRED_PREFIX,
@@ -21,12 +21,12 @@ import {
   showsWrite,
   WRITTEN_SUFFIX,
   withoutPause,
-} from '../../client/sink-commits.ts';
-import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
+} from '../../core/client/sink-commits.ts';
+import { type PolledRecord, TaskLoop } from '../../core/client/task-loop.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
 import {
   type AssignedPartition,
   type GroupOffset,

@@ -9,7 +9,7 @@
  * 4. Otherwise, start at the group's offset.
  */
 
-import { isSinkCommit, NEXT_FILE_PREFIX, SINK_COMMIT, showsWrite } from '../../client/sink-commits.ts';
+import { isSinkCommit, NEXT_FILE_PREFIX, SINK_COMMIT, showsWrite } from '../../core/client/sink-commits.ts';
 import type { AssignedPartition, GroupOffset } from './assigned-partition.ts';
 import { markOf } from './dead-letters.ts';
 import { hasLostMembership } from './retrying.ts';

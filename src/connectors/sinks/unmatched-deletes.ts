@@ -1,6 +1,6 @@
 /** Reports the deletes that have found no row. If their keys do not fit the table, deleted rows stay unnoticed. */
 
-import type { Logger, Meter } from '../../platform/ports.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import { excerpt } from '../../values/json.ts';
 import { SINK_METRICS } from './metrics.ts';
 import { isSourceDelete } from './source-keys.ts';

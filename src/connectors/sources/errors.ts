@@ -1,4 +1,4 @@
-import { registerTwin } from '../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import { ConnectorError, SETUP_ADVICE } from '../runtime/errors.ts';
 
 /** Identifies why a source failed. `SOURCE_ADVICE` has the remedy for each code. */

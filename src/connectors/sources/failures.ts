@@ -1,7 +1,7 @@
 /** Decides whether a failure stops the source, or only its current session. */
 
-import { ClientError } from '../../client/errors.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { faultOf, reasonOf, stateOf } from '../postgres/sql-states.ts';
 import { SetupError } from '../runtime/errors.ts';
 import { SourceError } from './errors.ts';

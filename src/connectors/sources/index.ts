@@ -4,9 +4,9 @@
  */
 
 import type { Odradek } from '../../client/node.ts';
-import { bounded, type CallOptions, onAbort } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
+import { bounded, type CallOptions, onAbort } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
 import { ownMeter, serveEndpoint } from '../runtime/endpoint.ts';
 import { logFailure } from '../runtime/errors.ts';
 import type { SourceConfig } from './config.ts';

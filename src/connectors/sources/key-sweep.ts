@@ -1,7 +1,7 @@
 /** Finds the keys that have no record beyond given offsets, while the source goes on writing to their topic. */
 
 import type { Odradek } from '../../client/node.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { liveKeys } from './topic-keys.ts';
 
 const BATCH_KEYS = 10_000;

@@ -1,4 +1,4 @@
-import type { Metric } from '../../platform/ports.ts';
+import type { Metric } from '../../core/platform/ports.ts';
 
 /** The metrics of a source process, listed in docs/reference/sources.md. */
 export const SOURCE_METRICS = {

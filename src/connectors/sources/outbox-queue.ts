@@ -1,9 +1,9 @@
 /** Adds the jobs of outbox messages to one queue, in the transactions of one session. */
 
 import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
-import { bytes } from '../../client/serde.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { newJob } from '../../protocol/queues/job-calls.ts';
+import { bytes } from '../../core/client/serde.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { newJob } from '../../queues/protocol/job-calls.ts';
 import { ValueError } from '../../values/errors.ts';
 import { largestPartBytes } from '../outbox/bullmq-job.ts';
 import type { JobMessage } from '../outbox/message.ts';

@@ -1,7 +1,7 @@
 /** Delivers outbox messages to their topics and queues, or to the dead letters. It outlives the sessions. */
 
-import { headersOf } from '../../client/producer/record-serializer.ts';
-import { asError } from '../../platform/as-error.ts';
+import { headersOf } from '../../core/client/producer/record-serializer.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt } from '../../values/json.ts';
 import { parseMessage } from '../outbox/message.ts';

@@ -7,8 +7,8 @@ import {
   sourceTimeRecord,
   stampHeader,
   topicProgressRecord,
-} from '../../protocol/reading/progress.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+} from '../../core/protocol/reading/progress.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 
 interface Tracked {
   /** Undefined if the source may not write the progress topic. */

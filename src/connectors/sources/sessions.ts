@@ -1,10 +1,10 @@
 /** Runs one session of a source after another, until the source is stopped or needs an operator. */
 
-import { asError } from '../../platform/as-error.ts';
-import { InvariantError } from '../../platform/assert.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { backoffMs, sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { InvariantError } from '../../core/platform/assert.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { backoffMs, sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';

@@ -1,6 +1,6 @@
 /** The state of a source in memory, and the keys of its state topic that the next commit must write. */
 
-import { string } from '../../client/serde.ts';
+import { string } from '../../core/client/serde.ts';
 import { DEFAULTS, IMPLIED_REVISION } from './defaults.ts';
 import { withDefaults } from './settings.ts';
 import {

@@ -1,7 +1,7 @@
 /** Finds the keys of a topic whose rows PostgreSQL removed without a change for each, as TRUNCATE does. */
 
 import type { Odradek } from '../../client/node.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
 import { endOffsets } from '../runtime/topic-offsets.ts';
 
 const POLL_MS = 100;

@@ -3,7 +3,7 @@
  * the transaction of all tables, so the source must leave that topic out for a time.
  */
 
-import { nodeClock } from '../../platform/time/clock.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
 
 const PAUSE_MS = 30_000;
 /** A rejection after this time is unrelated to the one before. */

@@ -1,20 +1,20 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
-import { lineageOf } from '../../client/cluster/lineage.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
 import type { Odradek, TransactionalProducer } from '../../client/node.ts';
-import type { Delivery } from '../../client/producer/accumulator.ts';
-import type { ProducerRecord } from '../../client/producer/record.ts';
-import type { Serializer, TextOrBytes } from '../../client/serde.ts';
-import { assert } from '../../platform/assert.ts';
-import type { Logger, Meter } from '../../platform/ports.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
-import { PROGRESS_CONFIGS, progressTopicOf } from '../../protocol/reading/progress.ts';
-import { type RecordHeader, sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
-import { SOURCE_HISTORY_MS, SOURCE_MESSAGE_BYTES_MAX } from '../../protocol/topics/source-topics.ts';
+import type { Delivery } from '../../core/client/producer/accumulator.ts';
+import type { ProducerRecord } from '../../core/client/producer/record.ts';
+import type { Serializer, TextOrBytes } from '../../core/client/serde.ts';
+import { assert } from '../../core/platform/assert.ts';
+import type { Logger, Meter } from '../../core/platform/ports.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { PROGRESS_CONFIGS, progressTopicOf } from '../../core/protocol/reading/progress.ts';
+import { type RecordHeader, sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import { SOURCE_HISTORY_MS, SOURCE_MESSAGE_BYTES_MAX } from '../../core/protocol/topics/source-topics.ts';
 import { ValueError } from '../../values/errors.ts';
 import type { JobMessage } from '../outbox/message.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';

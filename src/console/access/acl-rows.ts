@@ -1,7 +1,7 @@
 /** Groups ACL entries by principal and resource, and searches them. */
 
 import type { AclEntry } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { mappedQueueOf } from '../queues/names.ts';
 
 /** The entries that differ only in their operation. */

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { AclEntry } from '../../client/index.ts';
-import { OPERATION, RESOURCE } from '../../protocol/access/access.ts';
+import { OPERATION, RESOURCE } from '../../core/protocol/access/access.ts';
 import { resourceNamed } from '../queues/names.ts';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { SessionListing } from '../../client/admin/types.ts';
+import type { SessionListing } from '../../core/client/admin/types.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { admin } from '../session.ts';
 import { count } from '../text/format.ts';

@@ -1,8 +1,8 @@
 /** The dialogs that create a user, rotate its password and remove it. */
 
 import { useMemo, useState } from 'preact/hooks';
-import type { ResponseOf } from '../../protocol/api.ts';
-import { DescribeUser } from '../../protocol/messages/sessions.ts';
+import type { ResponseOf } from '../../core/protocol/api.ts';
+import { DescribeUser } from '../../core/protocol/messages/sessions.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { admin, theClient } from '../session.ts';
 import { counted } from '../text/format.ts';

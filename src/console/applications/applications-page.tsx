@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
 import { MARKS_TOPIC, parseMark } from '../../app/apply/mark.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { route } from '../navigation.ts';
 import { linkTo } from '../route.ts';

@@ -2,9 +2,9 @@
 
 import { LOCK_KEY, MARKS_TOPIC, type MarkedPart } from '../../app/apply/mark.ts';
 import type { Admin, OdradekClient } from '../../client/index.ts';
-import { string } from '../../client/serde.ts';
+import { string } from '../../core/client/serde.ts';
 import { listConnectors } from '../../connectors/runtime/list/list.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { deadLetterTopicOf, type Observed, type Readings, stateTopicOf } from './status.ts';
 
 const CONCURRENCY = 10;

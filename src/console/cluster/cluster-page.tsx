@@ -1,5 +1,5 @@
 import { useEffect } from 'preact/hooks';
-import { describeSwitches } from '../../client/admin/switches.ts';
+import { describeSwitches } from '../../mirrors/client/switches.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { moving, quorum, topics } from '../feeds.ts';
 import { operation, progressText, sentence, stateText, titleOf } from '../moves/operation.ts';

@@ -1,6 +1,6 @@
-import { WHILE_DISAGREEING } from '../../client/admin/health/disagreements.ts';
-import { describeFailureImpacts } from '../../client/admin/health/redundancy.ts';
-import { impactTexts } from '../../protocol/recovery/failure-impact.ts';
+import { WHILE_DISAGREEING } from '../../core/client/admin/health/disagreements.ts';
+import { describeFailureImpacts } from '../../core/client/admin/health/redundancy.ts';
+import { impactTexts } from '../../core/protocol/recovery/failure-impact.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { nodes, topics } from '../feeds.ts';
 import { admin, theClient } from '../session.ts';

@@ -1,6 +1,6 @@
-import { queryBrokers, versionOf } from '../../client/admin/health/cluster-health.ts';
-import { clockOf, differingSettingsIn, disagreementsOf } from '../../client/admin/health/disagreements.ts';
-import { OVERDUE_ERASURES } from '../../protocol/messages/describe-configs.ts';
+import { queryBrokers, versionOf } from '../../core/client/admin/health/cluster-health.ts';
+import { clockOf, differingSettingsIn, disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
+import { OVERDUE_ERASURES } from '../../core/protocol/messages/describe-configs.ts';
 import { Feed } from '../feed.ts';
 import { admin } from '../session.ts';
 import type { Problem } from './problems.ts';

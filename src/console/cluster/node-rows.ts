@@ -4,7 +4,7 @@ import type {
   QuorumDescription,
   TopicDescription,
 } from '../../client/index.ts';
-import { addressText } from '../../platform/text/address.ts';
+import { addressText } from '../../core/platform/text/address.ts';
 import { storedTopics } from './partition-states.ts';
 
 export interface NodeRow {

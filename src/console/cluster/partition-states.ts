@@ -1,9 +1,9 @@
 /** Classifies partitions as `odradek cluster describe` does, so that the console and the CLI show the same counts. */
 
-import { partitionState, type ReassignmentsByPartition } from '../../client/admin/health/partition-health.ts';
-import type { PartitionState } from '../../client/admin/operation-types.ts';
+import { partitionState, type ReassignmentsByPartition } from '../../core/client/admin/health/partition-health.ts';
+import type { PartitionState } from '../../core/client/admin/operation-types.ts';
 import type { TopicDescription } from '../../client/index.ts';
-import { partitionName } from '../../client/topic-partition.ts';
+import { partitionName } from '../../core/client/topic-partition.ts';
 
 /** What the state of a partition depends on, apart from its description. */
 export interface StateInputs {

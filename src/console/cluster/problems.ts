@@ -1,14 +1,14 @@
 /** Detects cluster problems, and describes each one with a suggested fix. */
 
-import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
+import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import type {
   ClusterDescription,
   LogDirDescription,
   QuorumDescription,
   TopicDescription,
 } from '../../client/index.ts';
-import { addressText } from '../../platform/text/address.ts';
-import { votersLost } from '../../protocol/recovery/voter-states.ts';
+import { addressText } from '../../core/platform/text/address.ts';
+import { votersLost } from '../../core/protocol/recovery/voter-states.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';
 import { type StateInputs, statesOf, storedTopics } from './partition-states.ts';
 

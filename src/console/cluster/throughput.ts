@@ -1,8 +1,8 @@
 /** Computes write throughput from two successive samples of the nodes' log sizes and end offsets. */
 
-import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
-import type { ReplicaLogSize } from '../../client/admin/types.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import type { BrokerLogs } from '../../core/client/admin/health/partition-health.ts';
+import type { ReplicaLogSize } from '../../core/client/admin/types.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 
 /**
  * The offset range and size of each partition at time `atMs`, taken from the replica with the highest end

@@ -1,4 +1,4 @@
-import { groupLag } from '../../client/admin/group-lag.ts';
+import { groupLag } from '../../core/client/admin/group-lag.ts';
 import type { GroupListing, TopicPartition } from '../../client/index.ts';
 import { ends } from '../cluster/history.ts';
 import { Feed, pollIntervalFor } from '../feed.ts';

@@ -1,7 +1,7 @@
 /** Computes consumer lag and its trend. */
 
 import type { CommittedOffset } from '../../client/index.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import type { LogEnds } from '../cluster/throughput.ts';
 
 export interface LagSample {

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { OffsetChange, OffsetResetTarget, PartitionLag } from '../../client/admin/operation-types.ts';
+import type { OffsetChange, OffsetResetTarget, PartitionLag } from '../../core/client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { inputTime } from '../records/start.ts';
 import { admin } from '../session.ts';

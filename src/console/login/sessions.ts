@@ -1,15 +1,15 @@
 /** Exchanges a password or token for a console session, and ends it. */
 
-import { AdminCalls } from '../../client/admin/calls.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
 import type { Odradek } from '../../client/browser.ts';
-import { javascriptDigests } from '../../platform/crypto/sha256.ts';
-import { scramCredential } from '../../protocol/access/scram.ts';
-import type { Api } from '../../protocol/api.ts';
+import { javascriptDigests } from '../../core/platform/crypto/sha256.ts';
+import { scramCredential } from '../../core/protocol/access/scram.ts';
+import type { Api } from '../../core/protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
-} from '../../protocol/messages/console-sessions.ts';
+} from '../../core/protocol/messages/console-sessions.ts';
 import { actAs, admin, connect, enterSession, theClient } from '../session.ts';
 import type { Session } from '../stored-login.ts';
 import { notify } from '../ui/notice.tsx';

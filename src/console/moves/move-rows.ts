@@ -1,13 +1,13 @@
 /** Derives the progress of the moves from the sizes of their replicas. */
 
-import type { ReplicaLogs } from '../../client/admin/health/partition-health.ts';
+import type { ReplicaLogs } from '../../core/client/admin/health/partition-health.ts';
 import type {
   ClusterOperation,
   OngoingReassignment,
   PartitionDescription,
   TopicDescription,
 } from '../../client/index.ts';
-import { partitionName } from '../../client/topic-partition.ts';
+import { partitionName } from '../../core/client/topic-partition.ts';
 import type { NodeRow } from '../cluster/node-rows.ts';
 
 interface Progress {

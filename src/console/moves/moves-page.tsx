@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { ReplicaLogs } from '../../client/admin/health/partition-health.ts';
+import { ReplicaLogs } from '../../core/client/admin/health/partition-health.ts';
 import { knownCluster } from '../cluster/known.ts';
 import { nodeRows } from '../cluster/node-rows.ts';
 import { Feed, useFeeds } from '../feed.ts';

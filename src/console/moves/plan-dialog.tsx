@@ -1,13 +1,13 @@
 import { useState } from 'preact/hooks';
-import { singleCopyWarning } from '../../client/admin/rebalance/single-copies.ts';
+import { singleCopyWarning } from '../../core/client/admin/rebalance/single-copies.ts';
 import type {
   ClusterOperationGoal,
   ClusterOperationMove,
   ClusterOperationPlan,
   NewReassignment,
 } from '../../client/index.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { DISK_PERCENT_MAX } from '../../protocol/scaling/operation.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { DISK_PERCENT_MAX } from '../../core/protocol/scaling/operation.ts';
 import { nodes, quorum } from '../feeds.ts';
 import { may } from '../permissions.ts';
 import { admin } from '../session.ts';

@@ -2,7 +2,7 @@
 
 import { useMemo } from 'preact/hooks';
 import type { DelayedJob, JobSchedule } from '../../client/index.ts';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { count, time } from '../text/format.ts';

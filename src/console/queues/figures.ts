@@ -1,7 +1,7 @@
 /** Formats a queue's figures, and finds the queues that need attention. */
 
 import type { QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import type { Problem } from '../cluster/problems.ts';
 import { count, counted, duration, shortCount } from '../text/format.ts';
 import { queuePath } from './names.ts';

@@ -1,10 +1,10 @@
 /** The parts that the dialogs of a job and of a schedule share. */
 
 import { useState } from 'preact/hooks';
-import { stringifyExact } from '../../client/exact-json.ts';
-import { printableLines } from '../../platform/text/printable.ts';
-import { STACKS_HEADER } from '../../protocol/queues/job-tracking.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import { printableLines } from '../../core/platform/text/printable.ts';
+import { STACKS_HEADER } from '../../queues/protocol/job-tracking.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { printable } from '../../platform/text/printable.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { route } from '../navigation.ts';
 import { linkTo } from '../route.ts';

@@ -2,7 +2,7 @@
 
 import { useMemo } from 'preact/hooks';
 import type { QueueKey, QueueKeys } from '../../client/index.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { admin } from '../session.ts';
 import { duration, shortCount } from '../text/format.ts';

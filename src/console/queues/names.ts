@@ -1,6 +1,6 @@
 /** Lets routes and ACLs use BullMQ's names of queues, such as `{mail}` for `--7Bmail--7D`. */
 
-import { displayQueueName, parseQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName, parseQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 
 /** Splits the name of a queue's topic, group or transactional id. */
 const RESOURCE = /^(dlq\.)?(.*?)(\.(?:high|low|delayed|replies|removed|status|worker\.))?$/s;

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { admin } from '../session.ts';
 import { counted } from '../text/format.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';

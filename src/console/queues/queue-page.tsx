@@ -1,8 +1,8 @@
 import type { ComponentType } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
-import { checkQueueName } from '../../client/queue/names.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
+import { checkQueueName } from '../../queues/client/names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';

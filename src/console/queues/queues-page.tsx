@@ -1,5 +1,5 @@
 import type { QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';

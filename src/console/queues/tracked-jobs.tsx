@@ -2,8 +2,8 @@
 
 import { useMemo } from 'preact/hooks';
 import type { JobRecord, JobState } from '../../client/index.ts';
-import { printable } from '../../platform/text/printable.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { JOB_STATES } from '../../queues/protocol/messages/list-jobs.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { count, duration, shortCount } from '../text/format.ts';

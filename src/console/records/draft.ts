@@ -1,5 +1,5 @@
 /** Converts keys and values between bytes and their editable form. */
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { SubjectEncoder } from '../../schemas/serdes/typed.ts';
 import { headerName, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { parseJson } from '../../values/json.ts';

@@ -1,5 +1,5 @@
 /** Converts keys, values and headers to editable text and back, without losing bytes. */
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { parseJson, printJson } from '../../values/json.ts';
 import { hexOf, textOf } from './decode.ts';
 

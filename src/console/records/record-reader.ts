@@ -1,9 +1,9 @@
 import { signal } from '@preact/signals';
-import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
-import { EndWatch } from '../../client/consumer/end-watch.ts';
+import { type LogEnds, type LogPosition, offsetsOf } from '../../core/client/admin/log-position.ts';
+import { EndWatch } from '../../core/client/consumer/end-watch.ts';
 import { bytes, type ConsumerRecord, type KafkaError, type TopicPartition } from '../../client/index.ts';
-import { browserTimers } from '../../platform/browser.ts';
-import { sleep } from '../../platform/time/retry.ts';
+import { browserTimers } from '../../core/platform/browser.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
 import { admin, theClient } from '../session.ts';
 import { type Row, rowOf, SearchedRecord, type View } from './row.ts';
 import { loadSchemas } from './schema-values.ts';

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
+import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import type { TopicDescription } from '../../client/index.ts';
 import { useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';

@@ -1,7 +1,7 @@
 /** Decodes and encodes keys and values with schemas from the cluster's registry. */
 
 import { signal } from '@preact/signals';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { TypedSchemas } from '../../schemas/serdes/typed.ts';
 import { idIn, type Origin, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { Feed } from '../feed.ts';

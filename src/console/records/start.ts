@@ -1,4 +1,4 @@
-import type { LogPosition } from '../../client/admin/log-position.ts';
+import type { LogPosition } from '../../core/client/admin/log-position.ts';
 
 /** The positions from which the records tab can start reading, as named in the URL's `from` parameter. */
 export const STARTS = ['live', 'last', 'earliest', 'offset', 'time'] as const;

@@ -1,4 +1,4 @@
-import { diffLines } from '../../platform/text/line-diff.ts';
+import { diffLines } from '../../core/platform/text/line-diff.ts';
 import { prettyJson } from '../records/pretty-json.ts';
 
 /** Formats a schema for display and diffing. Protobuf is left as written, and JSON is indented. */

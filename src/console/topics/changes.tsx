@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import { ends } from '../cluster/history.ts';
 import { logs, topics } from '../feeds.ts';
 import { go } from '../navigation.ts';

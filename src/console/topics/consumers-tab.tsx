@@ -1,5 +1,5 @@
 import { useMemo } from 'preact/hooks';
-import { totalLag } from '../../client/admin/group-lag.ts';
+import { totalLag } from '../../core/client/admin/group-lag.ts';
 import type { GroupListing, KafkaError, TopicPartition } from '../../client/index.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { mapGroups } from '../groups/group-feed.ts';

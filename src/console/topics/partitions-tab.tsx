@@ -1,5 +1,5 @@
-import { ReplicaLogs, topicHealth } from '../../client/admin/health/partition-health.ts';
-import type { PartitionHealth } from '../../client/admin/operation-types.ts';
+import { ReplicaLogs, topicHealth } from '../../core/client/admin/health/partition-health.ts';
+import type { PartitionHealth } from '../../core/client/admin/operation-types.ts';
 import { logs, minIsrs, moving } from '../feeds.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
 import { NodeMark } from '../ui/node-mark.tsx';

@@ -1,4 +1,4 @@
-import type { PartitionState } from '../../client/admin/operation-types.ts';
+import type { PartitionState } from '../../core/client/admin/operation-types.ts';
 
 const CLASSES = {
   offline: 'bad',

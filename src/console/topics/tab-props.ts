@@ -1,5 +1,5 @@
 import type { TopicDescription } from '../../client/index.ts';
-import type { Operation } from '../../protocol/access/access.ts';
+import type { Operation } from '../../core/protocol/access/access.ts';
 
 /** The props of each tab on a topic's page. */
 export interface TabProps {

@@ -1,6 +1,6 @@
 import type { FunctionComponent } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { Operation } from '../../protocol/access/access.ts';
+import type { Operation } from '../../core/protocol/access/access.ts';
 import { AclPanel } from '../access/acl-panel.tsx';
 import { ends, rates } from '../cluster/history.ts';
 import { Feed, useFeeds } from '../feed.ts';

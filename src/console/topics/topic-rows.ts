@@ -1,7 +1,7 @@
-import { PARTITION_STATES, tierTotals } from '../../client/admin/health/partition-health.ts';
-import type { MirrorStatus, PartitionState } from '../../client/admin/operation-types.ts';
+import { PARTITION_STATES, tierTotals } from '../../core/client/admin/health/partition-health.ts';
+import type { MirrorStatus, PartitionState } from '../../core/client/admin/operation-types.ts';
 import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import { type StateInputs, statesOf } from '../cluster/partition-states.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
 import { bytes, duration } from '../text/format.ts';

@@ -1,8 +1,8 @@
 /** Composes BullMQ's backend, which is one object with about a hundred methods, from its parts. */
 
 import type { IQueueBackend, KeysMap } from 'bullmq';
-import { LruMap } from '../../platform/lru-map.ts';
-import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
+import { LruMap } from '../../core/platform/lru-map.ts';
+import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
 import { Adding } from './adding.ts';
 import type { CallOrder } from './call-order.ts';
 import { Changing } from './changing.ts';

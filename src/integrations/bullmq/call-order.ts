@@ -3,7 +3,7 @@
  * session orders single calls. An operation of several calls must also hold back the operations that follow it.
  */
 
-import { isRetriable } from '../../client/errors.ts';
+import { isRetriable } from '../../core/client/errors.ts';
 
 /** Returns true for a method call that need not wait, because it takes the same steps as the one before it. */
 type MayOverlap = (method: string, args: readonly unknown[]) => boolean;

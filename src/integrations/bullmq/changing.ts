@@ -1,14 +1,14 @@
 /** The part of a backend that changes and removes jobs, and that changes the queue. */
 
 import type { JobProgress, MinimalJob, RetryOptions } from 'bullmq';
-import { AdminCalls } from '../../client/admin/calls.ts';
-import { setQueuePaused } from '../../client/admin/queues/job-control.ts';
-import { QUEUE_LIMITS, removeOtherLimits } from '../../client/admin/queues/limits.ts';
-import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import { StatusTopic } from '../../client/queue/tracking/status-topic.ts';
-import { applicationTimeMs } from '../../platform/time/clock.ts';
-import type { QueueEvent } from '../../protocol/queues/job-calls.ts';
-import { jobKeyOf, parseJobKey } from '../../protocol/queues/job-tracking.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { setQueuePaused } from '../../queues/client/admin/job-control.ts';
+import { QUEUE_LIMITS, removeOtherLimits } from '../../queues/client/admin/limits.ts';
+import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
+import { StatusTopic } from '../../queues/client/tracking/status-topic.ts';
+import { applicationTimeMs } from '../../core/platform/time/clock.ts';
+import type { QueueEvent } from '../../queues/protocol/job-calls.ts';
+import { jobKeyOf, parseJobKey } from '../../queues/protocol/job-tracking.ts';
 import { numberOrNone } from './coercion.ts';
 import { conflictError, failing } from './errors.ts';
 import { clamped } from './jobs.ts';

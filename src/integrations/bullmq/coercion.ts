@@ -4,7 +4,7 @@
  */
 
 import type { JobsOptions, KeepJobs, WorkerOptions } from 'bullmq';
-import type { ClaimRequest, IndexRange } from '../../protocol/queues/job-calls.ts';
+import type { ClaimRequest, IndexRange } from '../../queues/protocol/job-calls.ts';
 import { numberOf } from './jobs.ts';
 
 const LOCK_MS = 30_000;

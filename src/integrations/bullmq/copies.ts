@@ -4,8 +4,8 @@
  */
 
 import type * as BullMq from 'bullmq';
-import { type PackageCopy, watchPackage } from '../../platform/process/loaded-packages.ts';
-import { isSupportedPeer, PEER_RANGES, warnProcess } from '../../platform/process/peers.ts';
+import { type PackageCopy, watchPackage } from '../../core/platform/process/loaded-packages.ts';
+import { isSupportedPeer, PEER_RANGES, warnProcess } from '../../core/platform/process/peers.ts';
 
 /** A loaded copy of BullMQ. Its exports are partial, because earlier versions lack some of them. */
 export type Copy = PackageCopy<Partial<typeof BullMq>>;

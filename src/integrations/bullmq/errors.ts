@@ -1,8 +1,8 @@
 /** Turns the conflicts of calls into the errors that BullMQ documents, with their codes. */
 
-import { hasCode } from '../../client/fitted-send.ts';
-import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import type { Conflict } from '../../protocol/queues/job-calls.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
+import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
+import type { Conflict } from '../../queues/protocol/job-calls.ts';
 
 /** The operation that has failed, as BullMQ names it, and what it was about. */
 export interface Operation {

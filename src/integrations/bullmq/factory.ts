@@ -3,8 +3,8 @@
 import type { BackendFactory } from 'bullmq';
 import type { OdradekClient } from '../../client/index.ts';
 import { Odradek, type OdradekOptions } from '../../client/node.ts';
-import { check, integer, object, ofType } from '../../client/option-rules.ts';
-import { LruMap } from '../../platform/lru-map.ts';
+import { check, integer, object, ofType } from '../../core/client/option-rules.ts';
+import { LruMap } from '../../core/platform/lru-map.ts';
 import { createBackend } from './backend.ts';
 import { Connection, type SharedClient } from './connection.ts';
 import { warnOfRedis } from './copies.ts';

@@ -8,7 +8,7 @@ import type {
   KeepRule,
   NewJob,
   ParentLink,
-} from '../../protocol/queues/job-calls.ts';
+} from '../../queues/protocol/job-calls.ts';
 import { bullKeyOf, qualifiedNameOf, queueOf } from './names.ts';
 
 export type Headers = [name: string, value: string][];

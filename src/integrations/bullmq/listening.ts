@@ -1,9 +1,9 @@
 /** The part of a backend that joins the clients of a queue, and reads its events from then on. */
 
 import type { StreamReadRaw } from 'bullmq';
-import { toBase64 } from '../../protocol/access/scram.ts';
-import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
-import type { QueueEvent } from '../../protocol/queues/job-calls.ts';
+import { toBase64 } from '../../core/protocol/access/scram.ts';
+import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
+import type { QueueEvent } from '../../queues/protocol/job-calls.ts';
 import { connectionClosed } from './errors.ts';
 import type { QueueScope } from './scope.ts';
 

@@ -1,15 +1,15 @@
 /** Makes a queue that does not exist look empty, as in Redis, so that only a call that stores something creates it. */
 
-import { isUnknownTopic } from '../../client/admin/retry.ts';
-import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import type { SendCall } from '../../client/queue/claims/claim-client.ts';
+import { isUnknownTopic } from '../../core/client/admin/retry.ts';
+import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
+import type { SendCall } from '../../queues/client/claims/claim-client.ts';
 import type {
   ChangeArgs,
   Conflict,
   JobChangeResults,
   JobQueryResults,
   QueryArgs,
-} from '../../protocol/queues/job-calls.ts';
+} from '../../queues/protocol/job-calls.ts';
 
 type Results = JobQueryResults & JobChangeResults;
 type Settings = JobQueryResults['settings']['settings'];

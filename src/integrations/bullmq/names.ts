@@ -1,14 +1,14 @@
 /** Maps the keys of BullMQ's jobs to ours and back. */
 
-import { qualifiedNameOf, queueOf } from '../../client/queue/bullmq/bullmq-names.ts';
-import { jobKeyOf, parseJobKey } from '../../protocol/queues/job-tracking.ts';
+import { qualifiedNameOf, queueOf } from '../../queues/client/bullmq/bullmq-names.ts';
+import { jobKeyOf, parseJobKey } from '../../queues/protocol/job-tracking.ts';
 
 export {
   DEFAULT_PREFIX,
   qualifiedNameOf,
   queueNameOf,
   queueOf,
-} from '../../client/queue/bullmq/bullmq-names.ts';
+} from '../../queues/client/bullmq/bullmq-names.ts';
 
 /** Returns BullMQ's `prefix:name:id` for our key of a job. */
 export function bullKeyOf(key: string): string {

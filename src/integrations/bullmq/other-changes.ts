@@ -1,14 +1,14 @@
 /** Applies BullMQ's removals, retries and changes to the jobs of its queue that were added through another API. */
 
-import { removeDeadLetters } from '../../client/admin/queues/dead-letters.ts';
-import { inSlices } from '../../client/admin/queues/pages.ts';
-import { TrackedRemoval } from '../../client/admin/queues/tracked-removal.ts';
-import { ClientError } from '../../client/errors.ts';
-import { JobConflictError } from '../../client/queue/claims/call-lane.ts';
-import type { Queue } from '../../client/queue/queue.ts';
-import type { JobChanges } from '../../client/queue/tracking/job-record-types.ts';
-import type { StoredStatus } from '../../client/queue/tracking/status-topic.ts';
-import type { JobListName } from '../../protocol/queues/job-calls.ts';
+import { removeDeadLetters } from '../../queues/client/admin/dead-letters.ts';
+import { inSlices } from '../../queues/client/admin/pages.ts';
+import { TrackedRemoval } from '../../queues/client/admin/tracked-removal.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
+import type { Queue } from '../../queues/client/queue.ts';
+import type { JobChanges } from '../../queues/client/tracking/job-record-types.ts';
+import type { StoredStatus } from '../../queues/client/tracking/status-topic.ts';
+import type { JobListName } from '../../queues/protocol/job-calls.ts';
 import { conflictError, failing, type Operation } from './errors.ts';
 import { isPlain, listOfOther, type OtherJob, STATES } from './other-jobs.ts';
 import type { QueueScope } from './scope.ts';

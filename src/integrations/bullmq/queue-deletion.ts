@@ -1,9 +1,9 @@
 /** Deletes the topics of an obliterated queue, because temporary queues would use up the cluster's partitions. */
 
-import { AdminCalls } from '../../client/admin/calls.ts';
-import { isUnknownTopic } from '../../client/admin/retry.ts';
-import { hasCode } from '../../client/fitted-send.ts';
-import { StatusTopic } from '../../client/queue/tracking/status-topic.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { isUnknownTopic } from '../../core/client/admin/retry.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
+import { StatusTopic } from '../../queues/client/tracking/status-topic.ts';
 import type { QueueScope } from './scope.ts';
 
 const USES = [

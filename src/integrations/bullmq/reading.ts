@@ -1,9 +1,9 @@
 /** The part of a backend that reads jobs, their children and the queue's settings. */
 
 import type { DependenciesOpts, JobJson, JobState, JobType } from 'bullmq';
-import { ClientError } from '../../client/errors.ts';
-import type { ChildState, IndexRange, JobListName } from '../../protocol/queues/job-calls.ts';
-import { parseJobKey } from '../../protocol/queues/job-tracking.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import type { ChildState, IndexRange, JobListName } from '../../queues/protocol/job-calls.ts';
+import { parseJobKey } from '../../queues/protocol/job-tracking.ts';
 import { indexRange, numberOrNone } from './coercion.ts';
 import { jobJsonOf } from './jobs.ts';
 import { bullKeyOf } from './names.ts';

@@ -5,9 +5,9 @@
  */
 
 import type { BackendFactory, SandboxedOptions } from 'bullmq';
-import { CLIENT_VARIABLES, clientOptionsOf } from '../../client/environment.ts';
-import { environment } from '../../platform/process/environment.ts';
-import { preloadFiles, withNodeFlags } from '../../platform/process/loaded-packages.ts';
+import { CLIENT_VARIABLES, clientOptionsOf } from '../../core/client/environment.ts';
+import { environment } from '../../core/platform/process/environment.ts';
+import { preloadFiles, withNodeFlags } from '../../core/platform/process/loaded-packages.ts';
 import { processSwitch, warnOfRedis, watchCopies, wrapMethod } from './copies.ts';
 import { odradekBackend } from './factory.ts';
 

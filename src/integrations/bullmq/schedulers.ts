@@ -1,7 +1,7 @@
 /** The part of a backend that manages job schedulers. */
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
-import type { Schedule } from '../../protocol/queues/job-calls.ts';
+import type { Schedule } from '../../queues/protocol/job-calls.ts';
 import { coercedJobOptions, indexRange, numberOrNone } from './coercion.ts';
 import { failing } from './errors.ts';
 import { contentOf, numberOf } from './jobs.ts';

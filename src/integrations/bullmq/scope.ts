@@ -1,7 +1,7 @@
 /** What the parts of a backend share: the names of its queue, its options and its connection. */
 
 import type { JobJson, WorkerOptions } from 'bullmq';
-import type { ClaimSession } from '../../client/queue/claims/claim-client.ts';
+import type { ClaimSession } from '../../queues/client/claims/claim-client.ts';
 import type { Connection } from './connection.ts';
 import { DEFAULT_PREFIX, queueNameOf } from './names.ts';
 import { OtherJobs } from './other-jobs.ts';

@@ -4,17 +4,17 @@
  */
 
 import type { JobJson, MinimalQueue } from 'bullmq';
-import { UnrecoverableError } from '../../client/errors.ts';
-import { stringifyExact } from '../../client/exact-json.ts';
-import { hasCode } from '../../client/fitted-send.ts';
-import type { Queue } from '../../client/queue/queue.ts';
-import { headerText } from '../../client/queue/replies.ts';
-import type { Job, JobContext } from '../../client/queue/types.ts';
-import { handlersWithoutSettings, unclaimingHandlers } from '../../client/queue/workers/job-runner.ts';
-import type { Worker } from '../../client/queue/workers/worker.ts';
-import { applicationTimeMs } from '../../platform/time/clock.ts';
-import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../protocol/queues/job-calls.ts';
-import { JOB_NAME_HEADER, trackingOf } from '../../protocol/queues/job-tracking.ts';
+import { UnrecoverableError } from '../../core/client/errors.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
+import type { Queue } from '../../queues/client/queue.ts';
+import { headerText } from '../../queues/client/replies.ts';
+import type { Job, JobContext } from '../../queues/client/types.ts';
+import { handlersWithoutSettings, unclaimingHandlers } from '../../queues/client/workers/job-runner.ts';
+import type { Worker } from '../../queues/client/workers/worker.ts';
+import { applicationTimeMs } from '../../core/platform/time/clock.ts';
+import type { ChangeArgs, Claimed, ClaimRequest, QueueEvent } from '../../queues/protocol/job-calls.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../queues/protocol/job-tracking.ts';
 import type { Connection } from './connection.ts';
 import { conflictError } from './errors.ts';
 import { DEFAULT_NAME } from './jobs.ts';

@@ -9,9 +9,9 @@ import type {
   MoveToWaitingChildrenOpts,
   RetryJobOpts,
 } from 'bullmq';
-import { applicationTimeMs } from '../../platform/time/clock.ts';
-import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
-import type { ChangeArgs, Claimed, ClaimRequest } from '../../protocol/queues/job-calls.ts';
+import { applicationTimeMs } from '../../core/platform/time/clock.ts';
+import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
+import type { ChangeArgs, Claimed, ClaimRequest } from '../../queues/protocol/job-calls.ts';
 import type { Changing } from './changing.ts';
 import { claimRequestOf, coercedKeep, type Keep, metricsMinutesOf, stallRuleOf } from './coercion.ts';
 import { failing } from './errors.ts';

@@ -1,7 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
-import { ensureTopic, onMissingTopic } from '../../client/ensure-topic.ts';
-import { withLimits } from '../../client/limits.ts';
+import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
+import { withLimits } from '../../core/client/limits.ts';
 import {
   ClientError,
   type Deserializer,
@@ -11,15 +11,15 @@ import {
   type Producer,
   type Queue,
 } from '../../client/node.ts';
-import { check, knownOptions, ofType } from '../../client/option-rules.ts';
-import { errorText, errorWithCauses } from '../../client/queue/workers/error-report.ts';
-import { forClient } from '../../client/serde.ts';
-import { asError } from '../../platform/as-error.ts';
-import { EDITION } from '../../platform/editions.ts';
-import { checkPeer } from '../../platform/process/peers.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { topicOf } from '../../protocol/topics/nest-names.ts';
+import { check, knownOptions, ofType } from '../../core/client/option-rules.ts';
+import { errorText, errorWithCauses } from '../../core/client/error-report.ts';
+import { forClient } from '../../core/client/serde.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { checkPeer } from '../../core/platform/process/peers.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { topicOf } from '../../core/protocol/topics/nest-names.ts';
 import {
   fromKafkaMessage,
   isKafkaMessage,

@@ -10,16 +10,16 @@ import {
   deadLetterOf,
   ensureDeadLetterTopic,
   writeDeadLetter,
-} from '../../client/consumer/run/dead-letters.ts';
-import { isUnrecoverable } from '../../client/errors.ts';
+} from '../../core/client/consumer/run/dead-letters.ts';
+import { isUnrecoverable } from '../../core/client/errors.ts';
 import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
-import { lenientText } from '../../client/queue/replies.ts';
-import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
-import { asError } from '../../platform/as-error.ts';
-import { captureContext } from '../../platform/process/async-context.ts';
-import { atMost, backoffMs } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { deadEventsOf } from '../../protocol/topics/nest-names.ts';
+import { lenientText } from '../../queues/client/replies.ts';
+import { errorWithCauses } from '../../core/client/error-report.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { captureContext } from '../../core/platform/process/async-context.ts';
+import { atMost, backoffMs } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { deadEventsOf } from '../../core/protocol/topics/nest-names.ts';
 import type { Grant } from './access.ts';
 import {
   BACKOFF_MS_MAX,

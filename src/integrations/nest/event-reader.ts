@@ -1,10 +1,10 @@
 /** Reads a group's events in order by key. No single event can stop it, because a restart repeats finished events. */
 
 import { ClientError, type Consumer, type ConsumerRecord, type Odradek } from '../../client/node.ts';
-import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
-import { asError } from '../../platform/as-error.ts';
-import { backoffMs, sleep } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
+import { errorWithCauses } from '../../core/client/error-report.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { backoffMs, sleep } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
 import type { Grant } from './access.ts';
 import type { MessageRecord } from './messages.ts';
 

@@ -3,7 +3,7 @@
  * those of any queue, and never reach another group.
  */
 
-import { ensureTopic, onMissingTopic } from '../../client/ensure-topic.ts';
+import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
 import {
   ClientError,
   type Job,
@@ -12,17 +12,17 @@ import {
   type Worker,
   type WorkerOptions,
 } from '../../client/node.ts';
-import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
-import { checkOptions } from '../../client/queue/options.ts';
-import { headerText } from '../../client/queue/replies.ts';
-import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
-import { captureContext } from '../../platform/process/async-context.ts';
-import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
+import { checkOptions } from '../../queues/client/options.ts';
+import { headerText } from '../../queues/client/replies.ts';
+import { errorWithCauses } from '../../core/client/error-report.ts';
+import { captureContext } from '../../core/platform/process/async-context.ts';
+import { murmur2 } from '../../core/protocol/keys/murmur2.ts';
 import {
   DEAD_LETTER_BYTES_MAX,
   DEAD_LETTER_HEADER_PREFIX,
-} from '../../protocol/queues/dead-letter-headers.ts';
-import { inboxOf } from '../../protocol/topics/nest-names.ts';
+} from '../../core/protocol/topics/dead-letter-headers.ts';
+import { inboxOf } from '../../core/protocol/topics/nest-names.ts';
 import { type Grant, readerGrants } from './access.ts';
 import type { EventControl, EventHost, EventRecord, EventTarget } from './event-reader.ts';
 import type { MessageRecord } from './messages.ts';

@@ -1,9 +1,9 @@
 /** Reads the `{ key, value, headers }` form of Nest's Kafka transport. It does no I/O. */
 
-import { ClientError } from '../../client/errors.ts';
-import { stringifyExact } from '../../client/exact-json.ts';
-import type { ProducerRecord } from '../../client/producer/record.ts';
-import { type Deserializer, string } from '../../client/serde.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import type { ProducerRecord } from '../../core/client/producer/record.ts';
+import { type Deserializer, string } from '../../core/client/serde.ts';
 
 const FIELDS = ['key', 'value', 'headers', 'partition', 'timestamp'] as const;
 

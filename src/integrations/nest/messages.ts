@@ -2,8 +2,8 @@
 
 import { BaseRpcContext } from '@nestjs/microservices';
 import type { HeadersInput, Job, OdradekClient, Queue } from '../../client/index.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { requestsOf } from '../../protocol/topics/nest-names.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { requestsOf } from '../../core/protocol/topics/nest-names.ts';
 
 /** A payload for `emit` or `send` that also has a key or headers. */
 export class OdradekRecord<T = unknown> {

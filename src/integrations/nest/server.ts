@@ -1,7 +1,7 @@
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
-import { ensureTopic } from '../../client/ensure-topic.ts';
-import { isUnrecoverable } from '../../client/errors.ts';
-import { withLimits } from '../../client/limits.ts';
+import { ensureTopic } from '../../core/client/ensure-topic.ts';
+import { isUnrecoverable } from '../../core/client/errors.ts';
+import { withLimits } from '../../core/client/limits.ts';
 import {
   type Admin,
   ClientError,
@@ -14,17 +14,17 @@ import {
   type Worker,
   type WorkerOptions,
 } from '../../client/node.ts';
-import { check, knownOptions, ofType } from '../../client/option-rules.ts';
-import { headerText } from '../../client/queue/replies.ts';
-import { forClient } from '../../client/serde.ts';
-import { warnOfDefault, withEdition } from '../../platform/editions.ts';
-import { consoleLogger } from '../../platform/logging/console-logger.ts';
-import { checkPeer } from '../../platform/process/peers.ts';
-import { nodeClock } from '../../platform/time/clock.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { nodeTimers } from '../../platform/time/timers.ts';
-import { REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
-import { topicOf } from '../../protocol/topics/nest-names.ts';
+import { check, knownOptions, ofType } from '../../core/client/option-rules.ts';
+import { headerText } from '../../queues/client/replies.ts';
+import { forClient } from '../../core/client/serde.ts';
+import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
+import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
+import { checkPeer } from '../../core/platform/process/peers.ts';
+import { nodeClock } from '../../core/platform/time/clock.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../core/platform/time/timers.ts';
+import { REPLY_ID_HEADER } from '../../queues/protocol/delay-headers.ts';
+import { topicOf } from '../../core/protocol/topics/nest-names.ts';
 import { checkGrants, createReplyTopic, type Needs, readerGrants, replierGrants } from './access.ts';
 import { DeadEvents } from './dead-events.ts';
 import { BACKOFF_MS_MAX, type EventHost, EventReader } from './event-reader.ts';

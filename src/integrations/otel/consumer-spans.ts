@@ -10,7 +10,7 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { ConsumerTracer, ProcessSpan, TracedRecord } from '../../client/tracing.ts';
+import type { ConsumerTracer, ProcessSpan, TracedRecord } from '../../core/client/tracing.ts';
 import {
   contextHeaders,
   extract,

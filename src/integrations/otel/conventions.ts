@@ -13,8 +13,8 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { errorWithCauses } from '../../client/queue/workers/error-report.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { errorWithCauses } from '../../core/client/error-report.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 
 /** The SDK's default limit. It would drop further links, so the client does not build them. */
 export const LINKS_MAX = 128;

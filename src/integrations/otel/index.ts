@@ -4,7 +4,7 @@
  */
 
 import { type TracerProvider, trace } from '@opentelemetry/api';
-import type { Tracing } from '../../client/tracing.ts';
+import type { Tracing } from '../../core/client/tracing.ts';
 import { ConsumerSpans, type Origins } from './consumer-spans.ts';
 import { recordFailure } from './conventions.ts';
 import { traceSend } from './producer-spans.ts';

@@ -9,11 +9,11 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { Delivery } from '../../client/producer/accumulator.ts';
-import type { ProducerRecord } from '../../client/producer/record.ts';
-import { headersOf, isSerialized, recordError } from '../../client/producer/record-serializer.ts';
-import { DELAY_HEADER } from '../../protocol/queues/delay-headers.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { Delivery } from '../../core/client/producer/accumulator.ts';
+import type { ProducerRecord } from '../../core/client/producer/record.ts';
+import { headersOf, isSerialized, recordError } from '../../core/client/producer/record-serializer.ts';
+import { DELAY_HEADER } from '../../queues/protocol/delay-headers.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import {
   contextHeaders,
   extract,

@@ -1,6 +1,6 @@
 /** Gives the hooks the names and types of a declared application. A page imports only the application's type. */
 
-import type { Declared, Json, Named, NameOf } from '../../client/declared.ts';
+import type { Declared, Json, Named, NameOf } from '../../core/client/declared.ts';
 import {
   type JobView,
   type SubscriptionView,

@@ -11,7 +11,7 @@ import {
   type SubscriptionStart,
   type TableOptions,
 } from '../../client/live/node.ts';
-import { browserClock } from '../../platform/browser.ts';
+import { browserClock } from '../../core/platform/browser.ts';
 import { comparable, useSession } from './provider.ts';
 import { type Reader, type ReaderView, readerStore } from './reader-store.ts';
 import { recentRecords } from './recent-records.ts';

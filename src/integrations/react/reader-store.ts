@@ -1,9 +1,9 @@
 /** Adapts a table or subscription to React's `useSyncExternalStore`. */
 
 import type { LiveError, LiveStatus, OdradekLive } from '../../client/live/node.ts';
-import { browserTimers } from '../../platform/browser.ts';
-import { consoleLogger } from '../../platform/logging/console-logger.ts';
-import type { Timer } from '../../platform/ports.ts';
+import { browserTimers } from '../../core/platform/browser.ts';
+import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
+import type { Timer } from '../../core/platform/ports.ts';
 import type { ProvidedClient } from './provider.ts';
 
 /** React renders each change of an external store at once, so changes are collected for about one frame. */

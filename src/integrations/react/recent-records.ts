@@ -1,7 +1,7 @@
 /** Keeps the newest records of a subscription. */
 
 import type { ConsumerRecord, OdradekLive, SubscribeOptions } from '../../client/live/node.ts';
-import { consoleLogger } from '../../platform/logging/console-logger.ts';
+import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
 import { codeOf, isDenial, type Reader } from './reader-store.ts';
 
 /** After these errors a subscription cannot continue without a gap, so the list starts again, as a table would. */

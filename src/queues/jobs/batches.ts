@@ -1,6 +1,6 @@
 /** Packs the records of a status topic into batches. A failover keeps all records of a batch or none. */
 
-import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../core/protocol/records/record-batch-builder.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 
 /** A batch ends with the group that brings it to this size. */

@@ -1,14 +1,14 @@
 /** Keeps an owner's store current: it reads the log's tail, and runs the commands of committed transactions. */
 
-import { sleep } from '../../platform/time/retry.ts';
-import { ERROR_CODE, KafkaError } from '../../protocol/errors/errors.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
-} from '../../protocol/messages/update-jobs.ts';
-import { receiptRecord } from '../../protocol/queues/job-receipts.ts';
+} from '../protocol/messages/update-jobs.ts';
+import { receiptRecord } from '../protocol/job-receipts.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import type { RecordContent } from '../scheduler/routing.ts';

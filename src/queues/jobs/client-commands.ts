@@ -1,6 +1,6 @@
 /** The commands with which applications and operators add, change and remove jobs. Each can be retried. */
 
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   FLOW_LIMITS,
   HELD_JOBS,
@@ -9,10 +9,10 @@ import {
   type JobCommand,
   type JobResult,
   ONE_JOB,
-} from '../../protocol/messages/update-jobs.ts';
-import { childIdOf } from '../../protocol/queues/job-tracking.ts';
-import type { Key } from '../../storage/trees/keys.ts';
-import type { Entry } from '../../storage/trees/tree.ts';
+} from '../protocol/messages/update-jobs.ts';
+import { childIdOf } from '../protocol/job-tracking.ts';
+import type { Key } from '../trees/keys.ts';
+import type { Entry } from '../trees/tree.ts';
 import { parseOptions } from './job-format.ts';
 import type { JobMachine } from './job-machine.ts';
 import { replaceContent, supplyContent } from './ticket-commands.ts';

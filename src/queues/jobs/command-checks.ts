@@ -1,10 +1,10 @@
 /** Validates a command before it reaches the job table. */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
+import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
 import {
   contentBytesOf,
   FLOW_LIMITS,
@@ -13,10 +13,10 @@ import {
   JOB_PROGRESS_BYTES_MAX,
   type JobCommand,
   ONE_JOB,
-} from '../../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER_PREFIX, DELAY_MS_MAX } from '../../protocol/queues/delay-headers.ts';
-import { statusTopicOf } from '../../protocol/queues/job-tracking.ts';
-import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+} from '../protocol/messages/update-jobs.ts';
+import { DELAY_HEADER_PREFIX, DELAY_MS_MAX } from '../protocol/delay-headers.ts';
+import { statusTopicOf } from '../protocol/job-tracking.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { parseJson, parseOptions } from './job-format.ts';
 
 /** The headers that a job gains on its way to the queue, besides its id and its queue's name. */

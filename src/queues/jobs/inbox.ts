@@ -4,12 +4,12 @@
  * any size, so its commands are in the store, under a number that the transaction gets here.
  */
 
-import { JOB_COMMAND, type JobCommand } from '../../protocol/messages/update-jobs.ts';
-import { decodeCommand } from '../../protocol/queues/job-tracking.ts';
-import type { Key } from '../../storage/trees/keys.ts';
-import { packRow, unpackRow } from '../../storage/trees/row-codec.ts';
-import type { Tree } from '../../storage/trees/tree.ts';
-import type { Trees } from '../../storage/trees/tree-store.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
+import { decodeCommand } from '../protocol/job-tracking.ts';
+import type { Key } from '../trees/keys.ts';
+import { packRow, unpackRow } from '../trees/row-codec.ts';
+import type { Tree } from '../trees/tree.ts';
+import type { Trees } from '../trees/tree-store.ts';
 
 /** The command is undefined if the record cannot be decoded. */
 type Entry = [key: string, command: JobCommand | undefined];

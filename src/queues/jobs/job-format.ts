@@ -1,9 +1,9 @@
 /** Converts jobs to and from the records of a status topic. Any producer can write there, so nothing is trusted. */
 
-import { readUtf8, writeUtf8 } from '../../protocol/bytes/utf8.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import { FLOW_LIMITS } from '../../protocol/messages/update-jobs.ts';
+import { readUtf8, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
+import { POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
+import { FLOW_LIMITS } from '../protocol/messages/update-jobs.ts';
 import {
   CONTENT_KEY_PREFIX,
   contentHeaders,
@@ -11,8 +11,8 @@ import {
   type JobContent,
   type StoredJobOptions,
   textBytes,
-} from '../../protocol/queues/job-tracking.ts';
-import type { RecordData } from '../../protocol/records/record-decoder.ts';
+} from '../protocol/job-tracking.ts';
+import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { copyOf, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 

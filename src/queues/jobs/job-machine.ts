@@ -11,9 +11,9 @@
  * `ticket-state.ts` lists the states of the job's ticket.
  */
 
-import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
-import { assert } from '../../platform/assert.ts';
-import type { Trees } from '../../storage/trees/tree-store.ts';
+import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
+import { assert } from '../../core/platform/assert.ts';
+import type { Trees } from '../trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { PriorityLine } from './priority-line.ts';
 import { assertTicket, hasTicket, ticketStateOf } from './ticket-state.ts';

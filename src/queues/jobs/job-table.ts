@@ -10,11 +10,11 @@ import {
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
-} from '../../protocol/messages/update-jobs.ts';
-import type { Tracking } from '../../protocol/queues/job-tracking.ts';
-import { END } from '../../storage/trees/keys.ts';
-import { Scan } from '../../storage/trees/scan.ts';
-import type { Trees } from '../../storage/trees/tree-store.ts';
+} from '../protocol/messages/update-jobs.ts';
+import type { Tracking } from '../protocol/job-tracking.ts';
+import { END } from '../trees/keys.ts';
+import { Scan } from '../trees/scan.ts';
+import type { Trees } from '../trees/tree-store.ts';
 import { ClientCommands } from './client-commands.ts';
 import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';

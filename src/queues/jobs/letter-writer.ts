@@ -7,10 +7,10 @@
  * 3. The transaction writes each letter that is still unsent, and a notice `placed` for it to the status topic.
  */
 
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
-import { commandRecord, statusTopicOf, trackingText } from '../../protocol/queues/job-tracking.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
+import { commandRecord, statusTopicOf, trackingText } from '../protocol/job-tracking.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import { MOVE_METRICS } from '../share/move-metrics.ts';

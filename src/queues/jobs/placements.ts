@@ -1,14 +1,14 @@
 /** Supplies the relay with the content of jobs, and stores the positions at which it has written their tickets. */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { findNewest } from '../../protocol/keys/key-lookup.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import { findNewest } from '../../core/protocol/keys/key-lookup.ts';
 import {
   CONTENT_KEY_PREFIX,
   contentIn,
   type JobContent,
   textBytes,
-} from '../../protocol/queues/job-tracking.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+} from '../protocol/job-tracking.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import type { JobHost } from './host.ts';
 import type { RelaySource } from './relay.ts';
 import type { JobStore } from './store/job-store.ts';

@@ -3,20 +3,20 @@
  * leader epoch, or until its store is closed.
  */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { isolate } from '../../platform/isolation.ts';
-import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
-import { Deadlines } from '../../platform/time/deadlines.ts';
-import { mayStartDelay } from '../../platform/time/job-time.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { PartitionEnd } from '../../protocol/messages/list-jobs.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import { isolate } from '../../core/platform/isolation.ts';
+import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../core/platform/time/agreed-time.ts';
+import { Deadlines } from '../../core/platform/time/deadlines.ts';
+import { mayStartDelay } from '../../core/platform/time/job-time.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { PartitionEnd } from '../protocol/messages/list-jobs.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
-} from '../../protocol/messages/update-jobs.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
+} from '../protocol/messages/update-jobs.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { CatchUp } from './catch-up.ts';
 import { ClaimService } from './claims/claim-service.ts';

@@ -3,22 +3,22 @@
  * a consumer that knows nothing of tracking, and a deleted topic. Pure: the shell supplies the image and the time.
  */
 
-import type { GroupImage, MetadataImage } from '../../cluster/metadata/image.ts';
-import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
+import type { GroupImage, MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { hasLeases, sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
 import {
   isFinished,
   overlapping,
   RANGE_STATE,
   type ShareProgress,
-} from '../../cluster/metadata/share-ranges.ts';
-import { firstIndex } from '../../platform/binary-search.ts';
-import { LruMap } from '../../platform/lru-map.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
-import { END, type Key } from '../../storage/trees/keys.ts';
-import { Scan } from '../../storage/trees/scan.ts';
-import type { Entry } from '../../storage/trees/tree.ts';
+} from '../metadata/share-ranges.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
+import { LruMap } from '../../core/platform/lru-map.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
+import { END, type Key } from '../trees/keys.ts';
+import { Scan } from '../trees/scan.ts';
+import type { Entry } from '../trees/tree.ts';
 import type { MovingTokens } from './inbox.ts';
 import type { JobRules } from './job-machine.ts';
 import type { JobTable } from './job-table.ts';

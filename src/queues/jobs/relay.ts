@@ -3,33 +3,33 @@
  * the job table lets only one copy of a ticket run. It hands dead letters to `LetterWriter`, which does need one.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
-import { asError } from '../../platform/as-error.ts';
-import { InvariantError } from '../../platform/assert.ts';
-import { isFatal } from '../../platform/isolation.ts';
-import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import type { RequestOf } from '../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { InvariantError } from '../../core/platform/assert.ts';
+import { isFatal } from '../../core/platform/isolation.ts';
+import type { Clock, Logger, Meter, Timer, Timers } from '../../core/platform/ports.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import type { RequestOf } from '../../core/protocol/api.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
 import {
   type DiscardShareRecords,
   SHARE_RANGES_PER_REQUEST_MAX,
-} from '../../protocol/messages/share-records.ts';
-import { DEAD_LETTER_HEADER, splitStack } from '../../protocol/queues/dead-letter-headers.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
-import { DELAY_HEADER, JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+} from '../protocol/messages/share-records.ts';
+import { DEAD_LETTER_HEADER, splitStack } from '../../core/protocol/topics/dead-letter-headers.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { DELAY_HEADER, JOB_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   type JobContent,
   TRACKING_HEADER,
   textBytes,
   trackedDelayKey,
   trackingText,
-} from '../../protocol/queues/job-tracking.ts';
-import { END } from '../../storage/trees/keys.ts';
-import { StoreClosedError } from '../../storage/trees/page-file.ts';
+} from '../protocol/job-tracking.ts';
+import { END } from '../trees/keys.ts';
+import { StoreClosedError } from '../trees/page-file.ts';
 import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';

@@ -1,7 +1,7 @@
 /** Finds the tickets that have waited long with content that was replaced. Most are finished much sooner. */
 
-import type { ErasureSchedule } from '../../platform/erasure.ts';
-import { END } from '../../storage/trees/keys.ts';
+import type { ErasureSchedule } from '../../core/platform/erasure.ts';
+import { END } from '../trees/keys.ts';
 import type { JobTable } from './job-table.ts';
 
 const EXAMINED_PER_TICK = 500;

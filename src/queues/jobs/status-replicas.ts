@@ -1,8 +1,8 @@
 /** The job stores of all status topics of which this node has a replica, and the room that they share. */
 
-import type { Sample, Timer } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import type { Sample, Timer } from '../../core/platform/ports.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
 import { sampleBacklog } from './claims/statistics.ts';
 import type { JobHost, Shortage } from './host.ts';
 import { lacksDisk, mustGiveWay } from './memory-budget.ts';

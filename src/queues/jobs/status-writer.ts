@@ -1,13 +1,13 @@
 /** Appends the records of an owner's changes to the status topic, and acts on their effects once they are durable. */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { outsideIsolation } from '../../platform/isolation.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import { frozenAppendError, isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
+import { outsideIsolation } from '../../core/platform/isolation.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { batchesOf, groupsOf } from './batches.ts';
 import type { JobHost } from './host.ts';

@@ -6,10 +6,10 @@
  * that has caused it, so a ticket is always compared with its job first.
  */
 
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { textBytes } from '../../protocol/queues/job-tracking.ts';
-import type { Tree } from '../../storage/trees/tree.ts';
-import type { Trees } from '../../storage/trees/tree-store.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { textBytes } from '../protocol/job-tracking.ts';
+import type { Tree } from '../trees/tree.ts';
+import type { Trees } from '../trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { LONE_SURROGATE, parseJson } from './job-format.ts';
 import type { TicketPlace } from './tracked-job.ts';

@@ -8,30 +8,30 @@
  * deadline, each partition is also searched periodically, from its start.
  */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { isFinished } from '../../cluster/metadata/share-ranges.ts';
-import { asError } from '../../platform/as-error.ts';
-import { InvariantError } from '../../platform/assert.ts';
-import { firstIndex } from '../../platform/binary-search.ts';
-import { graceMsOf } from '../../platform/erasure.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { loadCodec } from '../../protocol/codecs/compression.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
-import { type Tracking, trackedDelayKey, trackingOf } from '../../protocol/queues/job-tracking.ts';
-import { AbortedBatches } from '../../protocol/reading/aborted-batches.ts';
-import { verifyFetched } from '../../protocol/reading/verify-fetched.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { isFinished } from '../metadata/share-ranges.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { InvariantError } from '../../core/platform/assert.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
+import { graceMsOf } from '../../core/platform/erasure.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { JOB_ID_HEADER } from '../protocol/delay-headers.ts';
+import { type Tracking, trackedDelayKey, trackingOf } from '../protocol/job-tracking.ts';
+import { AbortedBatches } from '../../core/protocol/reading/aborted-batches.ts';
+import { verifyFetched } from '../../core/protocol/reading/verify-fetched.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/records/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../protocol/records/record-decoder.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../core/protocol/records/record-decoder.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { JobHost } from './host.ts';
 import { POSITION_DELAY_MS } from './placements.ts';

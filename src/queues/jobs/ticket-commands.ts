@@ -3,10 +3,10 @@
  * against the job's turn and position, and an outcome also against its lease.
  */
 
-import { backoffMs } from '../../platform/time/retry.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import { JOB_COMMAND, type JobCommand, type JobResult } from '../../protocol/messages/update-jobs.ts';
-import { parseTracking } from '../../protocol/queues/job-tracking.ts';
+import { backoffMs } from '../../core/platform/time/retry.ts';
+import { POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
+import { JOB_COMMAND, type JobCommand, type JobResult } from '../protocol/messages/update-jobs.ts';
+import { parseTracking } from '../protocol/job-tracking.ts';
 import { ERROR_CHARS_MAX, type JobMachine, type JobRules } from './job-machine.ts';
 import { hasTicket, isVacated, ticketStateOf } from './ticket-state.ts';
 import { copyOf, type JobState, type TicketPlace, TrackedJob } from './tracked-job.ts';

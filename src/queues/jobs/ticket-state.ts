@@ -15,7 +15,7 @@
  * A ticket whose topic was deleted loses its position, and counts as `delayed` until its job is cancelled.
  */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import type { TicketPlace, TrackedJob } from './tracked-job.ts';
 
 type TicketState = 'none' | 'unsent' | 'delayed' | 'queued' | 'leased' | 'postponed' | 'moved';

@@ -3,11 +3,11 @@
  * partition has missed: those whose tickets are unsent, or lie at or beyond the end offset of that count.
  */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import type { Clock, Timers } from '../../platform/ports.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import type { PartitionEnd } from '../../protocol/messages/list-jobs.ts';
-import { END } from '../../storage/trees/keys.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { Clock, Timers } from '../../core/platform/ports.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import type { PartitionEnd } from '../protocol/messages/list-jobs.ts';
+import { END } from '../trees/keys.ts';
 import type { Ticket } from './tracked-job.ts';
 import type { TrackedStore } from './tracked-store.ts';
 

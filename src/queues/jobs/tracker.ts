@@ -7,19 +7,19 @@
  * queues. `claims/` has the jobs without tickets, which workers claim from their owner.
  */
 
-import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { changedKeys } from '../../cluster/metadata/persistent-map.ts';
-import { CallLimiter } from '../../platform/call-limiter.ts';
-import { type Isolation, isolate } from '../../platform/isolation.ts';
-import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
-import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Meter } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
-import { statusTopicOf } from '../../protocol/queues/job-tracking.ts';
-import type { PartitionId } from '../../storage/replication/types.ts';
-import { PageCache } from '../../storage/trees/page-cache.ts';
+import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { changedKeys } from '../../core/cluster/metadata/persistent-map.ts';
+import { CallLimiter } from '../../core/platform/call-limiter.ts';
+import { type Isolation, isolate } from '../../core/platform/isolation.ts';
+import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
+import type { Meter } from '../../core/platform/ports.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { JobCommand } from '../protocol/messages/update-jobs.ts';
+import { statusTopicOf } from '../protocol/job-tracking.ts';
+import type { PartitionId } from '../../core/storage/replication/types.ts';
+import { PageCache } from '../trees/page-cache.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
 import type { ClaimService } from './claims/claim-service.ts';
 import type { JobHost, JobPorts } from './host.ts';

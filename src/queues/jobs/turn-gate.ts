@@ -1,6 +1,6 @@
 /** Spreads the requests of one queue over turns of the event loop, in order, so that a burst does not stall the node. */
 
-import type { Timers } from '../../platform/ports.ts';
+import type { Timers } from '../../core/platform/ports.ts';
 
 /** A turn admits no further request after this many jobs. */
 const JOBS_PER_TURN = 500;

@@ -1,7 +1,7 @@
 /** The results of job commands. */
 
-import { ERROR_CODE, type KafkaError } from '../../protocol/errors/errors.ts';
-import { JOB_VERDICT, type JobResult } from '../../protocol/messages/update-jobs.ts';
+import { ERROR_CODE, type KafkaError } from '../../core/protocol/errors/errors.ts';
+import { JOB_VERDICT, type JobResult } from '../protocol/messages/update-jobs.ts';
 
 export const verdict = (name: keyof typeof JOB_VERDICT, text: string | null = null): JobResult => ({
   errorCode: ERROR_CODE.NONE,

@@ -6,11 +6,11 @@
  * which leaves the batch's offsets and sequence numbers as the producer expects them.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { ERROR_CODE } from '../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
-import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../../protocol/queues/delay-headers.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
+import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../protocol/delay-headers.ts';
 import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
 import type { Digest } from './due-table.ts';

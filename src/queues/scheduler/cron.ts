@@ -1,7 +1,7 @@
 /** Computes the ticks of cron expressions with the `croner` library, which is loaded on first use. */
 
 import type { Cron } from 'croner';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 
 export interface CronRule {
   readonly expression: string;

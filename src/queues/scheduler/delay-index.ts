@@ -6,9 +6,9 @@
  * locks just the ids that it has written, and all other records are still delivered on time.
  */
 
-import { assert } from '../../platform/assert.ts';
-import { crc32c } from '../../protocol/bytes/crc32c.ts';
-import { KeyHasher } from '../../storage/log/compaction/offset-map.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
+import { KeyHasher } from '../../core/storage/log/compaction/offset-map.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 
 /** A reservation keeps the id of a delivered job in use until its deduplication window ends. */

@@ -3,17 +3,17 @@
  * index's entries, so a write with an unknown outcome needs no special handling.
  */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
-import { discardAfter, type Isolation } from '../../platform/isolation.ts';
-import type { Logger, Meter, Random } from '../../platform/ports.ts';
-import type { Slabs } from '../../platform/slabs.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../protocol/records/record-batch.ts';
-import { RecordCursor } from '../../protocol/records/record-cursor.ts';
-import { readMarker } from '../../protocol/records/transaction-marker.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+import type { TopicImage } from '../../core/cluster/metadata/image.ts';
+import { discardAfter, type Isolation } from '../../core/platform/isolation.ts';
+import type { Logger, Meter, Random } from '../../core/platform/ports.ts';
+import type { Slabs } from '../../core/platform/slabs.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../core/protocol/records/record-batch.ts';
+import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import { readMarker } from '../../core/protocol/records/transaction-marker.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { DelayIndex } from './delay-index.ts';
 import { DelayRecord } from './delay-record.ts';
 import type { CheckAdd } from './job-commands.ts';

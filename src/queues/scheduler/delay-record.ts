@@ -1,7 +1,7 @@
 /** Reads the instructions of a record in a delay topic, and builds the records that its move writes. */
 
-import { crc32c } from '../../protocol/bytes/crc32c.ts';
-import { readUtf8, utf8Bytes, writeUtf8 } from '../../protocol/bytes/utf8.ts';
+import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
+import { readUtf8, utf8Bytes, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
@@ -11,9 +11,9 @@ import {
   JOB_DUE_HEADER,
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
-} from '../../protocol/queues/delay-headers.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import type { RecordCursor } from '../../protocol/records/record-cursor.ts';
+} from '../protocol/delay-headers.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import type { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import { type CronRule, nextTick } from './cron.ts';
 import { type DelayEntry, type JobPosition, jobTagOf } from './delay-index.ts';
 import type { Digest } from './due-table.ts';

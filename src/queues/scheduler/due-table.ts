@@ -3,8 +3,8 @@
  * no object for the garbage collector to trace. A hash table and several sorted sets point to the rows.
  */
 
-import { assert } from '../../platform/assert.ts';
-import { SortedRows } from '../../platform/sorted-rows.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { SortedRows } from '../../core/platform/sorted-rows.ts';
 
 /** The 96-bit hash of an id, as six UTF-16 code units so that it can also be the key of a `Map`. */
 export type Digest = string;

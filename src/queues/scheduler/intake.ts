@@ -1,25 +1,25 @@
 /** Handles the batches that producers send to a delay topic, in order. `admission.ts` makes the decisions. */
 
-import { asError } from '../../platform/as-error.ts';
-import { outsideIsolation } from '../../platform/isolation.ts';
-import { TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
-import { jobTimeMs, mayStartDelay } from '../../platform/time/job-time.ts';
-import { type CompressionId, hasCompressor, loadCompressor } from '../../protocol/codecs/compression.ts';
-import type { Decompressor } from '../../protocol/codecs/decompression.ts';
-import { ERROR_CODE, errorDefinition, KafkaError } from '../../protocol/errors/errors.ts';
-import { InvalidRecords } from '../../protocol/errors/invalid-records.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { outsideIsolation } from '../../core/platform/isolation.ts';
+import { TIME_NOT_AGREED } from '../../core/platform/time/agreed-time.ts';
+import { jobTimeMs, mayStartDelay } from '../../core/platform/time/job-time.ts';
+import { type CompressionId, hasCompressor, loadCompressor } from '../../core/protocol/codecs/compression.ts';
+import type { Decompressor } from '../../core/protocol/codecs/decompression.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { InvalidRecords } from '../../core/protocol/errors/invalid-records.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   RecordBatchError,
   type RecordBatchHeader,
   verifyBatch,
-} from '../../protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
-import { RecordCursor } from '../../protocol/records/record-cursor.ts';
-import type { CheckOptions } from '../../storage/log/producers/producer-states.ts';
-import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
-import { produceRejection } from '../../storage/replication/rejections.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../core/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { CheckOptions } from '../../core/storage/log/producers/producer-states.ts';
+import type { ProducedPartition } from '../../core/storage/replication/partition-leader.ts';
+import { produceRejection } from '../../core/storage/replication/rejections.ts';
 import {
   type Admission,
   type AdmissionContext,

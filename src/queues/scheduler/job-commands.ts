@@ -6,18 +6,18 @@
  * and a command can neither replace a job nor name a topic other than the record's target.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { readUtf8, utf8Bytes } from '../../protocol/bytes/utf8.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { JOB_COMMAND, type JobCommand } from '../../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER, DELAY_ID_BYTES_MAX, JOB_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { readUtf8, utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
+import { DELAY_HEADER, DELAY_ID_BYTES_MAX, JOB_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   commandRecord,
   decodeCommand,
   statusTopicOf,
   trackingOf,
   trackingText,
-} from '../../protocol/queues/job-tracking.ts';
+} from '../protocol/job-tracking.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import type { OutgoingRecord } from './routing.ts';

@@ -1,11 +1,11 @@
 /** Keeps a state for each one-partition topic of a kind, for as long as this node leads it in one leader epoch. */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import type { Isolation } from '../../platform/isolation.ts';
-import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
-import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { Isolation } from '../../core/platform/isolation.ts';
+import type { Clock, Logger, Meter, Timer, Timers } from '../../core/platform/ports.ts';
+import { onJobTimeAdvanced } from '../../core/platform/time/job-time.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
 
 interface Host {
   readonly nodeId: number;

@@ -3,7 +3,7 @@
  * spread over the whole log, so one pass collects those of many pages. A node does that for one list at a time.
  */
 
-import type { Timer, Timers } from '../../platform/ports.ts';
+import type { Timer, Timers } from '../../core/platform/ports.ts';
 import { type DelayLog, visitRecords } from './delay-log.ts';
 import { DelayRecord } from './delay-record.ts';
 import { compareDue, type DuePosition, type DueTable } from './due-table.ts';

@@ -1,18 +1,18 @@
 /** Feeds the batches of a log, in order and in slices, to the state that is derived from it. */
 
-import { outsideIsolation } from '../../platform/isolation.ts';
-import type { MaybePromise } from '../../platform/maybe-promise.ts';
-import type { Timers } from '../../platform/ports.ts';
-import type { Slabs } from '../../platform/slabs.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { outsideIsolation } from '../../core/platform/isolation.ts';
+import type { MaybePromise } from '../../core/platform/maybe-promise.ts';
+import type { Timers } from '../../core/platform/ports.ts';
+import type { Slabs } from '../../core/platform/slabs.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/records/record-batch.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 
 export const READ_BYTES = 256 * 1024;
 

@@ -7,16 +7,16 @@
  * leaves those records alone until the transaction has ended.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { asError } from '../../platform/as-error.ts';
-import { assert } from '../../platform/assert.ts';
-import { discardAfter, isIsolated, outsideIsolation } from '../../platform/isolation.ts';
-import type { Timer } from '../../platform/ports.ts';
-import { isTimeAgreed, isTimeGuessed, unconfirmedMsOf } from '../../platform/time/agreed-time.ts';
-import { jobTimeMs } from '../../platform/time/job-time.ts';
-import { ERROR_CODE, errorFor } from '../../protocol/errors/errors.ts';
-import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { discardAfter, isIsolated, outsideIsolation } from '../../core/platform/isolation.ts';
+import type { Timer } from '../../core/platform/ports.ts';
+import { isTimeAgreed, isTimeGuessed, unconfirmedMsOf } from '../../core/platform/time/agreed-time.ts';
+import { jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { ERROR_CODE, errorFor } from '../../core/protocol/errors/errors.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { targetOf, whyForbidden } from './admission.ts';
 import { loadCron } from './cron.ts';
 import { type DelayEntry, MOVE_BYTES_MAX, MOVE_ENTRIES_MAX } from './delay-index.ts';

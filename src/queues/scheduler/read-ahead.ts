@@ -3,8 +3,8 @@
  * move would have to read all of it. Instead, one pass in the background collects the jobs of several seconds.
  */
 
-import { stampBatch } from '../../protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../protocol/records/record-batch-builder.ts';
+import { stampBatch } from '../../core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../core/protocol/records/record-batch-builder.ts';
 import type { DelayEntry } from './delay-index.ts';
 import { type DelayLog, visitRecords } from './delay-log.ts';
 import { DelayRecord, IMMEDIATE } from './delay-record.ts';

@@ -1,14 +1,14 @@
 /** Chooses partitions for the records that a node writes, and packs the records into batches. */
 
-import { type MetadataImage, minIsrOf, type TopicImage } from '../../cluster/metadata/image.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
-import type { ProducerStamp } from '../../protocol/records/record-batch.ts';
+import { type MetadataImage, minIsrOf, type TopicImage } from '../../core/cluster/metadata/image.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
+import type { ProducerStamp } from '../../core/protocol/records/record-batch.ts';
 import {
   RecordBatchBuilder,
   type RecordInput,
   sizeAsBatch,
-} from '../../protocol/records/record-batch-builder.ts';
+} from '../../core/protocol/records/record-batch-builder.ts';
 
 export type RecordContent = Omit<RecordInput, 'timestamp'>;
 

@@ -6,20 +6,20 @@
  * through `transactional-writer.ts`.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { isolate } from '../../platform/isolation.ts';
-import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
-import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Meter, Sample } from '../../platform/ports.ts';
-import { jobTimeMs } from '../../platform/time/job-time.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { textBytes, trackingOf } from '../../protocol/queues/job-tracking.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
-import { produceRejection } from '../../storage/replication/rejections.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
-import type { PartitionId } from '../../storage/replication/types.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { isolate } from '../../core/platform/isolation.ts';
+import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
+import type { Meter, Sample } from '../../core/platform/ports.ts';
+import { jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { textBytes, trackingOf } from '../protocol/job-tracking.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { ProducedPartition } from '../../core/storage/replication/partition-leader.ts';
+import { produceRejection } from '../../core/storage/replication/rejections.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
+import type { PartitionId } from '../../core/storage/replication/types.ts';
 import type { AdmissionContext } from './admission.ts';
 import { jobTagOf } from './delay-index.ts';
 import { type DelayHost, DelayLog } from './delay-log.ts';

@@ -3,17 +3,17 @@
  * connections between nodes, so it needs no credentials of its own, and neither ACLs nor quotas apply.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
-import type { Clock, Timers } from '../../platform/ports.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { isTimeGuessed, TIME_NOT_AGREED } from '../../platform/time/agreed-time.ts';
-import { NODE_TRANSACTION_PREFIX } from '../../protocol/access/access.ts';
-import type { Api } from '../../protocol/api.ts';
-import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { AddPartitionsToTxn } from '../../protocol/messages/add-partitions-to-txn.ts';
-import { EndTxn } from '../../protocol/messages/end-txn.ts';
-import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
+import type { Clock, Timers } from '../../core/platform/ports.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { isTimeGuessed, TIME_NOT_AGREED } from '../../core/platform/time/agreed-time.ts';
+import { NODE_TRANSACTION_PREFIX } from '../../core/protocol/access/access.ts';
+import type { Api } from '../../core/protocol/api.ts';
+import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { AddPartitionsToTxn } from '../../core/protocol/messages/add-partitions-to-txn.ts';
+import { EndTxn } from '../../core/protocol/messages/end-txn.ts';
+import { InitProducerId } from '../../core/protocol/messages/init-producer-id.ts';
 import { isWritable, notWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
 
 /** An open transaction holds up `read_committed` consumers, so an abandoned one must expire soon. */

@@ -1,12 +1,12 @@
 /** Validates the acknowledgement batches of one partition, and turns them into ranges of one type each. */
 
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ACKNOWLEDGEMENT_ERROR_CHARS_MAX,
   type AcknowledgementBatch,
   POSTPONE_MS_MAX,
-} from '../../protocol/messages/share-acknowledge.ts';
+} from '../protocol/messages/share-acknowledge.ts';
 
 /** One outcome for consecutive records. */
 export interface Acknowledgement {

@@ -3,24 +3,24 @@
  * later lookup adds the new records. The index is only a cache: a client reads the records that it does not cover.
  */
 
-import type { Timers } from '../../platform/ports.ts';
-import { SortedRows } from '../../platform/sorted-rows.ts';
-import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { Timers } from '../../core/platform/ports.ts';
+import { SortedRows } from '../../core/platform/sorted-rows.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   DEAD_LETTER_ID_HEADERS,
   deadLetterId,
   deadLetterIdHash,
-} from '../../protocol/queues/dead-letter-id.ts';
+} from '../protocol/dead-letter-id.ts';
 import {
   ATTRIBUTE,
   compressionOf,
   RecordBatchError,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/records/record-batch.ts';
-import { RecordCursor } from '../../protocol/records/record-cursor.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 
 /** The number of dead letters in all indexes of a node. Each needs 20 to 40 bytes. */
 const ROWS_MAX = 2_000_000;

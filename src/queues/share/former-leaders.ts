@@ -5,11 +5,11 @@
  * leader has applied the change, which normally takes one round trip, or until that lease has expired.
  */
 
-import { deltaOf } from '../../cluster/metadata/delta.ts';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import type { Platform } from '../../platform/ports.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import type { PartitionId } from '../../storage/replication/types.ts';
+import { deltaOf } from '../../core/cluster/metadata/delta.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import type { Platform } from '../../core/platform/ports.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import type { PartitionId } from '../../core/storage/replication/types.ts';
 
 const RETRY_MS = 20;
 

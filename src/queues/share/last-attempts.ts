@@ -7,10 +7,10 @@
  * never wait, so this order has no cycle.
  */
 
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
-import { RANGE_STATE } from '../../cluster/metadata/share-ranges.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { RANGE_STATE } from '../metadata/share-ranges.ts';
 
 /** A partition waits at most this long, because the records of other leaders may never stop failing. */
 export const TURN_WAIT_MS_MAX = 60_000;

@@ -1,13 +1,13 @@
 /** The share partitions that this node leads. They are opened on first use or by the periodic check. */
 
-import { inOrder, inStableOrder } from '../../cluster/metadata/in-order.ts';
-import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors/errors.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import { inOrder, inStableOrder } from '../../core/cluster/metadata/in-order.ts';
+import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { ERROR_CODE, type ErrorName } from '../../core/protocol/errors/errors.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
 import type { ShareHost } from './partition/context.ts';
 import { readRulesOf, SharePartition } from './share-partition.ts';
 import { Permits } from './state-writer.ts';

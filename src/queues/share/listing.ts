@@ -5,7 +5,7 @@ import {
   type ListShareRecordsRequest,
   SHARE_RANGES_PER_REQUEST_MAX,
   SHARE_RECORD_STATES,
-} from '../../protocol/messages/share-records.ts';
+} from '../protocol/messages/share-records.ts';
 import { readableEndOf } from './batch-cache.ts';
 import { indexAt, type Range } from './range-list.ts';
 import type { Backlog } from './statistics.ts';

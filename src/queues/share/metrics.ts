@@ -1,4 +1,4 @@
-import type { Metric } from '../../platform/ports.ts';
+import type { Metric } from '../../core/platform/ports.ts';
 
 export const SHARE_METRICS = {
   events: {

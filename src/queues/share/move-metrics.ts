@@ -1,4 +1,4 @@
-import type { Metric } from '../../platform/ports.ts';
+import type { Metric } from '../../core/platform/ports.ts';
 
 /** The metrics of records that leave a share partition, by a move or by retention. */
 export const MOVE_METRICS = {

@@ -3,13 +3,13 @@
  * the failure for the caller of a request. No worker writes these if the job dies because its workers crash.
  */
 
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { queueOf } from '../../cluster/metadata/queue-topics.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
-import { DEAD_LETTER_HEADER } from '../../protocol/queues/dead-letter-headers.ts';
-import { shortenedText, withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
-import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/queues/delay-headers.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
+import { DEAD_LETTER_HEADER } from '../../core/protocol/topics/dead-letter-headers.ts';
+import { shortenedText, withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   commandRecord,
   statusTopicOf,
@@ -18,8 +18,8 @@ import {
   trackedDelayKey,
   trackingOf,
   trackingText,
-} from '../../protocol/queues/job-tracking.ts';
-import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+} from '../protocol/job-tracking.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

@@ -1,6 +1,6 @@
 /** The interface between a share partition and the code that moves its records to other topics. */
 
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 
 /** The producer of an open transaction. */
 export interface TransactionProducer {

@@ -1,15 +1,15 @@
 /** Reads failed records from their log, and builds their copies for the dead-letter topic and the delay topic. */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
-import { readUtf8 } from '../../protocol/bytes/utf8.ts';
-import { hasCodec, loadCodec } from '../../protocol/codecs/compression.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   DEAD_LETTER_HEADER,
   DEAD_LETTER_HEADER_PREFIX,
   splitStack,
-} from '../../protocol/queues/dead-letter-headers.ts';
+} from '../../core/protocol/topics/dead-letter-headers.ts';
 import {
   ATTEMPTS_HEADER,
   DELAY_HEADER,
@@ -18,16 +18,16 @@ import {
   JOB_ID_HEADER,
   positionalJobId,
   retryKeyOf,
-} from '../../protocol/queues/delay-headers.ts';
+} from '../protocol/delay-headers.ts';
 import {
   compressionOf,
   lastOffsetOf,
   readBatchHeader,
   splitBatches,
-} from '../../protocol/records/record-batch.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
-import { RecordCursor } from '../../protocol/records/record-cursor.ts';
-import type { RecordData } from '../../protocol/records/record-decoder.ts';
+} from '../../core/protocol/records/record-batch.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

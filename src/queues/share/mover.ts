@@ -4,15 +4,15 @@
  * duplicates a record. A record that cannot be written stays unfinished in its partition and is tried again.
  */
 
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { asError } from '../../platform/as-error.ts';
-import { InvariantError } from '../../platform/assert.ts';
-import type { Platform, Timer } from '../../platform/ports.ts';
-import { TokenBucket } from '../../platform/time/token-bucket.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { DEAD_LETTER_HEADER } from '../../protocol/queues/dead-letter-headers.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
-import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { InvariantError } from '../../core/platform/assert.ts';
+import type { Platform, Timer } from '../../core/platform/ports.ts';
+import { TokenBucket } from '../../core/platform/time/token-bucket.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { DEAD_LETTER_HEADER } from '../../core/protocol/topics/dead-letter-headers.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import { MOVE_METRICS } from './move-metrics.ts';

@@ -1,6 +1,6 @@
 /** Remembers which limit has recently rejected a worker of each group, for the description of its queue. */
 
-import type { Clock } from '../../platform/ports.ts';
+import type { Clock } from '../../core/platform/ports.ts';
 
 /** A rejected worker retries, or sends a heartbeat, well within this time. */
 const REMEMBERED_MS = 20_000;

@@ -1,14 +1,14 @@
 /** Warns, in the log and in a metric, before a topic's retention deletes records that a share group has not finished. */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { gapsIn } from '../../cluster/metadata/lineage.ts';
-import { awaitsAdoption } from '../../cluster/metadata/queue-topics.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { lagOf } from '../../cluster/metadata/share-ranges.ts';
-import type { Logger, Platform } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { PartitionLog } from '../../storage/log/partition-log.ts';
-import { countRecords } from '../../storage/log/reading/record-count.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { gapsIn } from '../../core/cluster/metadata/lineage.ts';
+import { awaitsAdoption } from '../metadata/queue-topics.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { lagOf } from '../metadata/share-ranges.ts';
+import type { Logger, Platform } from '../../core/platform/ports.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
+import { countRecords } from '../../core/storage/log/reading/record-count.ts';
 import { MOVE_METRICS } from './move-metrics.ts';
 
 /** The fraction of a topic's retention after which its unfinished records are reported. */

@@ -3,21 +3,21 @@
  * committed metadata, so it never deletes a job whose acknowledgement a failover could undo.
  */
 
-import { isHeld } from '../../cluster/metadata/frozen-changes.ts';
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { inStableOrder } from '../../cluster/metadata/in-order.ts';
-import { awaitsAdoption, isQueue } from '../../cluster/metadata/queue-topics.ts';
-import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../cluster/metadata/sections/backups.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { ErasureSchedule } from '../../platform/erasure.ts';
-import type { Platform, Timer } from '../../platform/ports.ts';
-import { expiryTimeMs } from '../../platform/time/agreed-time.ts';
-import type { LogDirectory } from '../../storage/log/log-directory.ts';
-import type { PartitionLog } from '../../storage/log/partition-log.ts';
-import { AgedOffsets } from '../../storage/log/retention/aged-offsets.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import { isHeld } from '../../core/cluster/metadata/frozen-changes.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { inStableOrder } from '../../core/cluster/metadata/in-order.ts';
+import { awaitsAdoption, isQueue } from '../metadata/queue-topics.ts';
+import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../backups/metadata/sections/backups.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { neededByStandbys } from '../../mirrors/metadata/sections/standbys.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { ErasureSchedule } from '../../core/platform/erasure.ts';
+import type { Platform, Timer } from '../../core/platform/ports.ts';
+import { expiryTimeMs } from '../../core/platform/time/agreed-time.ts';
+import type { LogDirectory } from '../../core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
+import { AgedOffsets } from '../../core/storage/log/retention/aged-offsets.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
 import { postponeOnError, RetentionWarnings, type SharedLog } from './retention-warnings.ts';
 
 /** A deletion costs several syncs, however little it frees. A thousand at once would stall the producers for seconds. */

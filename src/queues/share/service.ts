@@ -9,49 +9,49 @@
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
 
-import { changedQueues, queuesNamedBy } from '../../cluster/metadata/changed-queues.ts';
-import { deltaOf } from '../../cluster/metadata/delta.ts';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
-import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
-import { asError } from '../../platform/as-error.ts';
-import { isIsolated, isolate, isolateQuietly } from '../../platform/isolation.ts';
-import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
-import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Counter, Meter, Sample, Timer } from '../../platform/ports.ts';
-import { Deadlines } from '../../platform/time/deadlines.ts';
-import { jobTimeMs, onJobTimeAdvanced } from '../../platform/time/job-time.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { SharedTimers } from '../../platform/time/shared-timers.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
-import { NO_LEADER } from '../../protocol/messages/leader-hints.ts';
+import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
+import { deltaOf } from '../../core/cluster/metadata/delta.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { areAscending, type OffsetRange } from '../metadata/share-ranges.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { isIsolated, isolate, isolateQuietly } from '../../core/platform/isolation.ts';
+import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
+import type { Counter, Meter, Sample, Timer } from '../../core/platform/ports.ts';
+import { Deadlines } from '../../core/platform/time/deadlines.ts';
+import { jobTimeMs, onJobTimeAdvanced } from '../../core/platform/time/job-time.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { SharedTimers } from '../../core/platform/time/shared-timers.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { NO_LEADER } from '../../core/protocol/messages/leader-hints.ts';
 import {
   LISTED_KEYS_MAX,
   type ListShareKeysRequest,
   type ListShareKeysResponse,
-} from '../../protocol/messages/list-share-keys.ts';
+} from '../protocol/messages/list-share-keys.ts';
 import {
   LEASE_GRACE_MS,
   SHARE_SESSION_EPOCH,
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
-} from '../../protocol/messages/share-acknowledge.ts';
-import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
+} from '../protocol/messages/share-acknowledge.ts';
+import type { ShareFetchResponse } from '../protocol/messages/share-fetch.ts';
 import {
   type DiscardOptions,
   type ListedShareRange,
   type ListShareRecordsRequest,
   SHARE_RANGES_PER_REQUEST_MAX,
-} from '../../protocol/messages/share-records.ts';
+} from '../protocol/messages/share-records.ts';
 import type {
   WriteShareStateRequest,
   WriteShareStateResponse,
-} from '../../protocol/messages/write-share-state.ts';
-import { countRecords } from '../../storage/log/reading/record-count.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+} from '../protocol/messages/write-share-state.ts';
+import { countRecords } from '../../core/storage/log/reading/record-count.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { parseAcknowledgements } from './acknowledgements.ts';
 import { listKeys } from './fairness/key-backlogs.ts';
 import { LedPartitions } from './led-partitions.ts';

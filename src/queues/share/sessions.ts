@@ -1,8 +1,8 @@
 /** Share sessions (KIP-932): the partitions that a member fetches from this node, and the owner of its locks. */
 
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { LEASE_GRACE_MS, SHARE_SESSION_EPOCH } from '../../protocol/messages/share-acknowledge.ts';
-import type { ShareFetchRequest } from '../../protocol/messages/share-fetch.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { LEASE_GRACE_MS, SHARE_SESSION_EPOCH } from '../protocol/messages/share-acknowledge.ts';
+import type { ShareFetchRequest } from '../protocol/messages/share-fetch.ts';
 import { Confirmations } from './confirmations.ts';
 import type { Holder } from './range-list.ts';
 import { leaseIdOf } from './takeover.ts';

@@ -3,16 +3,16 @@
  * and drives them from the metadata and a timer. An instance lasts for one leader epoch and one state epoch.
  */
 
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { type SharePartitionImage, truncated } from '../../cluster/metadata/sections/share-state.ts';
-import { shareConfigOf } from '../../cluster/metadata/share-config.ts';
-import { discardAfter, type Isolation, isolateQuietly } from '../../platform/isolation.ts';
-import type { Timer } from '../../platform/ports.ts';
-import { jobTimeMs } from '../../platform/time/job-time.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { Partition } from '../../storage/replication/partition.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
+import { type SharePartitionImage, truncated } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { discardAfter, type Isolation, isolateQuietly } from '../../core/platform/isolation.ts';
+import type { Timer } from '../../core/platform/ports.ts';
+import { jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { BatchCache } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
 import { FairPartition } from './fairness/fair-partition.ts';

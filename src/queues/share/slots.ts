@@ -10,8 +10,8 @@ import {
   type QueueLimiterImage,
   SLOT_POLL_MS,
   shareOf,
-} from '../../cluster/metadata/sections/queue-limiters.ts';
-import { assert } from '../../platform/assert.ts';
+} from '../metadata/sections/queue-limiters.ts';
+import { assert } from '../../core/platform/assert.ts';
 
 /** A slot that no fetch has used after this long is returned. */
 const SPARE_MS_MAX = 100;

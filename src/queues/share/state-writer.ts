@@ -3,19 +3,19 @@
  * in flight at a time, and the changes that arrive meanwhile share the next one.
  */
 
-import type { Owner, OwnerWriter, Permits } from '../../cluster/metadata/share-grants.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
-import { Pause } from '../../platform/time/pause.ts';
-import { errorFor } from '../../protocol/errors/errors.ts';
+import type { Owner, OwnerWriter, Permits } from '../metadata/share-grants.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Clock, Logger, Meter, Timers } from '../../core/platform/ports.ts';
+import { Pause } from '../../core/platform/time/pause.ts';
+import { errorFor } from '../../core/protocol/errors/errors.ts';
 import {
   SHARE_WRITE_RANGES_MAX,
   type WriteShareStateRequest,
   type WriteShareStateResponse,
-} from '../../protocol/messages/write-share-state.ts';
+} from '../protocol/messages/write-share-state.ts';
 import { SHARE_METRICS } from './metrics.ts';
 
-export { Permits } from '../../cluster/metadata/share-grants.ts';
+export { Permits } from '../metadata/share-grants.ts';
 
 const RETRY_MS = 50;
 const OWNERS_PER_REQUEST_MAX = 1_000;

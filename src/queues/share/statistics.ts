@@ -1,9 +1,9 @@
 /** Counts the unfinished records of share partitions, for the admin API and the metrics. */
 
-import type { Sample } from '../../platform/ports.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { countOffsets, type OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
-import type { ReplicaLog } from '../../storage/replication/types.ts';
+import type { Sample } from '../../core/platform/ports.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { countOffsets, type OffsetGaps } from '../../core/protocol/recovery/offset-gaps.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { readableEndOf, readBatches } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
 import { SHARE_METRICS } from './metrics.ts';

@@ -1,7 +1,7 @@
 /** An index from the name of a topic, which need not exist, to the share groups that subscribe to it. */
 
-import type { GroupImage, MetadataImage } from '../../cluster/metadata/image.ts';
-import { changedKeys, persistentMap } from '../../cluster/metadata/persistent-map.ts';
+import type { GroupImage, MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { changedKeys, persistentMap } from '../../core/cluster/metadata/persistent-map.ts';
 
 export class SubscribedGroups {
   readonly #byTopic = new Map<string, Set<string>>();

@@ -3,11 +3,11 @@
  * are known only to their members, so it delivers nothing until all members have reported or the grace period is over.
  */
 
-import type { GroupMemberImage } from '../../cluster/metadata/image.ts';
-import { hasLeases } from '../../cluster/metadata/sections/share-state.ts';
-import type { ShareRange } from '../../cluster/metadata/share-ranges.ts';
-import { assert } from '../../platform/assert.ts';
-import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
+import type { GroupMemberImage } from '../../core/cluster/metadata/image.ts';
+import { hasLeases } from '../metadata/sections/share-state.ts';
+import type { ShareRange } from '../metadata/share-ranges.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
 import type { Holder } from './range-list.ts';
 import type { Now, ShareWindow } from './window.ts';
 

@@ -18,8 +18,8 @@
  * record waits for no write. A *lease* is a lock that survives a leader change, and is stored once it has lasted a while.
  */
 
-import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
-import type { SharePartitionImage } from '../../cluster/metadata/sections/share-state.ts';
+import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
+import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
 import {
   finishedRange,
   isFinished,
@@ -27,13 +27,13 @@ import {
   overlapping,
   RANGE_STATE,
   type ShareRange,
-} from '../../cluster/metadata/share-ranges.ts';
-import { assert } from '../../platform/assert.ts';
+} from '../metadata/share-ranges.ts';
+import { assert } from '../../core/platform/assert.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ACKNOWLEDGEMENT_ERROR_CHARS_MAX,
   POSTPONE_MS_MAX,
-} from '../../protocol/messages/share-acknowledge.ts';
+} from '../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import type { MovableRecord, MoveKind } from './move-source.ts';
 import {

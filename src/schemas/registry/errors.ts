@@ -1,4 +1,4 @@
-import { registerTwin } from '../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import type { RegisteredSchema } from './schema.ts';
 
 /**

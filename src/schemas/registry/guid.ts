@@ -3,9 +3,9 @@
  * therefore the same in every registry, and records that carry a GUID stay readable after a migration.
  */
 
-import { md5Of } from '../../platform/crypto/digests.ts';
-import { writeInt32 } from '../../protocol/bytes/bytes.ts';
-import { guidFromBytes } from '../../protocol/bytes/uuid.ts';
+import { md5Of } from '../../core/platform/crypto/digests.ts';
+import { writeInt32 } from '../../core/protocol/bytes/bytes.ts';
+import { guidFromBytes } from '../../core/protocol/bytes/uuid.ts';
 import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 

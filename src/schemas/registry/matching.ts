@@ -3,8 +3,8 @@
  * matches if another registry stored it with different formatting, or if the client inlined its references.
  */
 
-import { md5Of } from '../../platform/crypto/digests.ts';
-import { guidFromBytes } from '../../protocol/bytes/uuid.ts';
+import { md5Of } from '../../core/platform/crypto/digests.ts';
+import { guidFromBytes } from '../../core/protocol/bytes/uuid.ts';
 import type { ParsedSchema } from './compatibility.ts';
 import { RegistryError } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';

@@ -1,8 +1,8 @@
 /** Records of the topic `_schemas`, in the form that Confluent's registry reads and writes. */
 
 import * as z from 'zod';
-import { fromBase64 } from '../../protocol/access/scram.ts';
-import { guidFromBytes } from '../../protocol/bytes/uuid.ts';
+import { fromBase64 } from '../../core/protocol/access/scram.ts';
+import { guidFromBytes } from '../../core/protocol/bytes/uuid.ts';
 import { guidOf } from './guid.ts';
 import type { RegisteredSchema } from './schema.ts';
 

@@ -14,11 +14,11 @@
  */
 
 import type { OdradekClient } from '../../client/index.ts';
-import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
-import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { HttpRequest, HttpResponse, Platform } from '../../platform/ports.ts';
-import { HttpRouter } from '../../transport/http/http-router.ts';
-import { REGISTRY_METRICS } from '../../transport/registry-metrics.ts';
+import { LogRateLimiter } from '../../core/platform/logging/log-rate-limiter.ts';
+import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
+import type { HttpRequest, HttpResponse, Platform } from '../../core/platform/ports.ts';
+import { HttpRouter } from '../../core/transport/http/http-router.ts';
+import { REGISTRY_METRICS } from './metrics.ts';
 import { RegistryError, registryErrors, TOO_LARGE } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { loadFormat } from './formats/index.ts';

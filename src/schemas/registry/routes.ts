@@ -3,8 +3,8 @@
  * `RegistryError`.
  */
 
-import { addTo } from '../../client/grouping.ts';
-import type { HttpCall, HttpRoute } from '../../transport/http/http-router.ts';
+import { addTo } from '../../core/client/grouping.ts';
+import type { HttpCall, HttpRoute } from '../../core/transport/http/http-router.ts';
 import { deleteSubject, deleteVersion } from './deleting.ts';
 import { RegistryError, registryErrors } from './errors.ts';
 import { InvalidSchema, type SchemaType } from './formats/format.ts';

@@ -4,17 +4,17 @@
  * offset that the node has read up to. After a conflict, the node catches up and evaluates the request again.
  */
 
-import { AdminCalls } from '../../client/admin/calls.ts';
-import { check } from '../../client/admin/retry.ts';
-import { requestTopics } from '../../client/admin/topics.ts';
-import { LATEST_TIMESTAMP, listOffset } from '../../client/consumer/offset-resolver.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { check } from '../../core/client/admin/retry.ts';
+import { requestTopics } from '../../core/client/admin/topics.ts';
+import { LATEST_TIMESTAMP, listOffset } from '../../core/client/consumer/offset-resolver.ts';
 import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../../client/index.ts';
-import { TOO_LARGE } from '../../client/producer/sender-types.ts';
-import { asError } from '../../platform/as-error.ts';
-import type { Logger, Platform, Timers } from '../../platform/ports.ts';
-import { atMost } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { BatchLimitError } from '../../protocol/records/record-decoder.ts';
+import { TOO_LARGE } from '../../core/client/producer/sender-types.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Logger, Platform, Timers } from '../../core/platform/ports.ts';
+import { atMost } from '../../core/platform/time/retry.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { BatchLimitError } from '../../core/protocol/records/record-decoder.ts';
 import { RegistryError, registryErrors } from './errors.ts';
 import { type SchemaLimits, withLimits } from './formats/work-budget.ts';
 import { KeySpellings, lastIdRecord, readRecord } from './records.ts';

@@ -3,14 +3,14 @@
  * set.
  */
 
-import { asError } from '../../platform/as-error.ts';
-import type { Dialer, HttpRequest, HttpResponse, Listener, Platform } from '../../platform/ports.ts';
-import { addressText } from '../../platform/text/address.ts';
-import { registryActionOf } from '../../protocol/access/actions.ts';
-import { CLUSTER_SECRET } from '../../security/principal.ts';
-import type { HttpRouter } from '../../transport/http/http-router.ts';
-import type { HttpListenOptions } from '../../transport/rpc/rpc-server.ts';
-import type { ClientAuthenticator } from '../../transport/rpc/sasl-client.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { Dialer, HttpRequest, HttpResponse, Listener, Platform } from '../../core/platform/ports.ts';
+import { addressText } from '../../core/platform/text/address.ts';
+import { registryActionOf } from '../../core/protocol/access/actions.ts';
+import { CLUSTER_SECRET } from '../../core/security/principal.ts';
+import type { HttpRouter } from '../../core/transport/http/http-router.ts';
+import type { HttpListenOptions } from '../../core/transport/rpc/rpc-server.ts';
+import type { ClientAuthenticator } from '../../core/transport/rpc/sasl-client.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from './cluster-header.ts';
 import type { Registry } from './registry.ts';
 import type { IsRegistered } from './topic-subjects.ts';

@@ -3,7 +3,7 @@
  * state.
  */
 
-import { addTo } from '../../client/grouping.ts';
+import { addTo } from '../../core/client/grouping.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
 import type { SchemaType } from './formats/format.ts';
 import { spend } from './formats/work-budget.ts';

@@ -1,6 +1,6 @@
 import type { Serde } from '../../client/index.ts';
-import { EDITION, warnOfDefault } from '../../platform/editions.ts';
-import { warnOnce } from '../../platform/logging/console-logger.ts';
+import { EDITION, warnOfDefault } from '../../core/platform/editions.ts';
+import { warnOnce } from '../../core/platform/logging/console-logger.ts';
 import { qualified } from '../registry/formats/avro/names.ts';
 import { parseAvro } from '../registry/formats/avro/parse.ts';
 import type { AvroType } from '../registry/formats/avro/types.ts';

@@ -3,8 +3,8 @@
  * varints.
  */
 
-import { readUtf8, utf8Bytes, writeUtf8 } from '../../protocol/bytes/utf8.ts';
-import { writeVarlong } from '../../protocol/bytes/varint.ts';
+import { readUtf8, utf8Bytes, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { writeVarlong } from '../../core/protocol/bytes/varint.ts';
 
 const INITIAL_BYTES = 1024;
 const LONG_BYTES_MAX = 10;

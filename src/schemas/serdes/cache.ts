@@ -1,6 +1,6 @@
 /** Bounded caches of what is loaded from a schema registry. */
 
-import { LruMap } from '../../platform/lru-map.ts';
+import { LruMap } from '../../core/platform/lru-map.ts';
 import type { SchemaId } from './wire-format.ts';
 
 /**

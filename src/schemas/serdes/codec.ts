@@ -1,6 +1,6 @@
 /** The interface through which each schema format converts to and from the typed value model. */
 
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { ConformOptions } from '../../values/conform.ts';
 import type { Type, Typed } from '../../values/type.ts';
 import type { Value } from '../../values/value.ts';

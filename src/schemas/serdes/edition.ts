@@ -1,12 +1,12 @@
 /** Gives a schema serde the edition and the cluster of its client, and reports what a serde without an edition loses. */
 
-import type { JsonContext } from '../../client/json-options.ts';
-import { check, editionRule, knownOptions } from '../../client/option-rules.ts';
-import { inheriting, type Serde } from '../../client/serde.ts';
-import { asError } from '../../platform/as-error.ts';
-import { warnOfDefault, withEdition } from '../../platform/editions.ts';
-import { consoleLogger, warnOnce } from '../../platform/logging/console-logger.ts';
-import type { Logger } from '../../platform/ports.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
+import { check, editionRule, knownOptions } from '../../core/client/option-rules.ts';
+import { inheriting, type Serde } from '../../core/client/serde.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
+import { consoleLogger, warnOnce } from '../../core/platform/logging/console-logger.ts';
+import type { Logger } from '../../core/platform/ports.ts';
 import { Output, type Writer } from './bytes.ts';
 import type { SchemaOptions } from './options.ts';
 import { optionProblems } from './options.ts';

@@ -3,7 +3,7 @@
  * @packageDocumentation
  */
 
-export { avroBranch, recordName, withRecordName } from '../../platform/record-names.ts';
+export { avroBranch, recordName, withRecordName } from '../../core/platform/record-names.ts';
 export { Decimal } from '../../values/numbers.ts';
 export { Interval, type TimeKind, type TimeUnit, TimeValue } from '../../values/times.ts';
 export { anySchema } from './any.ts';

@@ -1,5 +1,5 @@
 import type { Serde } from '../../client/index.ts';
-import { setMark } from '../../platform/record-names.ts';
+import { setMark } from '../../core/platform/record-names.ts';
 import { excerpt, parseJson, printJson } from '../../values/json.ts';
 import { decimalOf, floatOf, type NumberLiteral } from '../../values/numbers.ts';
 import { fromPlain, isOrdinary, toPlain } from '../../values/plain.ts';

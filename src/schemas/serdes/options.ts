@@ -1,6 +1,6 @@
 /** The options that the schema serdes share, and their checks. */
 
-import type { JsonContext } from '../../client/json-options.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import {
   checkedLater,
   knownOptions,
@@ -8,9 +8,9 @@ import {
   oneOf,
   type Rules,
   unknownOptions,
-} from '../../client/option-rules.ts';
-import type { EditionOption } from '../../platform/editions.ts';
-import { isPlainObject } from '../../platform/plain-object.ts';
+} from '../../core/client/option-rules.ts';
+import type { EditionOption } from '../../core/platform/editions.ts';
+import { isPlainObject } from '../../core/platform/plain-object.ts';
 import type { RegistryOptions, SchemaRegistry } from './registry-client.ts';
 import type { RegistrySession } from './registry-session.ts';
 import type { SubjectStrategy } from './subjects.ts';

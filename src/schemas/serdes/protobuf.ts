@@ -1,6 +1,6 @@
 import type { DescMessage, Message } from '@bufbuild/protobuf';
 import type { Serde } from '../../client/index.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { checkedWriters, editionSerde, type SerdeUser } from './edition.ts';
 import type { SchemaOptions } from './options.ts';
 import { messageReader } from './protobuf/conversion.ts';

@@ -1,8 +1,8 @@
 /** Chooses the record type to write a value as, for a serde that has several. */
 
-import { asError } from '../../platform/as-error.ts';
-import { markOf, recordName } from '../../platform/record-names.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { markOf, recordName } from '../../core/platform/record-names.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { Output, type Writer } from './bytes.ts';
 
 /** Writes the values of one record type. */

@@ -1,6 +1,6 @@
 /** An HTTP client for the Confluent Schema Registry API. Works in Node.js and in browsers. */
 
-import { registerTwin } from '../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
 import { limited, type RegistryCallOptions, RegistryHttp, type RegistryOptions } from './registry-http.ts';
 

@@ -1,11 +1,11 @@
 /** Sends the requests of `SchemaRegistry`: credentials, time limits and failover. */
 
-import { bounded, type CallOptions } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { parseUrl, quotedUrl } from '../../platform/text/passwords.ts';
-import { backoffMs } from '../../platform/time/retry.ts';
-import { bytesOf, toBase64 } from '../../protocol/access/scram.ts';
+import { bounded, type CallOptions } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { parseUrl, quotedUrl } from '../../core/platform/text/passwords.ts';
+import { backoffMs } from '../../core/platform/time/retry.ts';
+import { bytesOf, toBase64 } from '../../core/protocol/access/scram.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../registry/cluster-header.ts';
 import { PORTABLE_TIME, type RegistrySession } from './registry-session.ts';
 import { registryTokens } from './registry-tokens.ts';

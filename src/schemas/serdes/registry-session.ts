@@ -1,14 +1,14 @@
 /** Relates the registry of a serde to the cluster of its client: which nodes serve it, and how long its ids are valid. */
 
-import { retryDelayMs } from '../../client/cluster/backoff.ts';
-import type { ClientRuntime, Time } from '../../client/cluster/rpc.ts';
-import { closedError } from '../../client/errors.ts';
-import type { JsonContext, SerdeCluster } from '../../client/json-options.ts';
-import { asError } from '../../platform/as-error.ts';
-import { browserClock, browserRandom } from '../../platform/browser.ts';
-import { isLoopback } from '../../platform/text/address.ts';
-import { retry } from '../../platform/time/retry.ts';
-import { workerdTimers } from '../../platform/workerd.ts';
+import { retryDelayMs } from '../../core/client/cluster/backoff.ts';
+import type { ClientRuntime, Time } from '../../core/client/cluster/rpc.ts';
+import { closedError } from '../../core/client/errors.ts';
+import type { JsonContext, SerdeCluster } from '../../core/client/json-options.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { browserClock, browserRandom } from '../../core/platform/browser.ts';
+import { isLoopback } from '../../core/platform/text/address.ts';
+import { retry } from '../../core/platform/time/retry.ts';
+import { workerdTimers } from '../../core/platform/workerd.ts';
 
 const RETRY_MS = 30_000;
 const BACKOFF = { retryBackoffMs: 50, retryBackoffMaxMs: 1_000 };

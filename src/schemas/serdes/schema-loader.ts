@@ -1,7 +1,7 @@
 /** Registers and fetches the schemas of a serde, and lets its format build the writers and readers. */
 
-import { asError } from '../../platform/as-error.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
 import type { Input } from './bytes.ts';
 import { reportProblems, type SerdeUser, warn } from './edition.ts';

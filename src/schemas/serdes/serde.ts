@@ -1,7 +1,7 @@
 /** The part of the serdes that all formats share: the caches of writers and readers, and the wire format. */
 
 import type { Serde } from '../../client/index.ts';
-import { bufferReusingVariants } from '../../client/serde.ts';
+import { bufferReusingVariants } from '../../core/client/serde.ts';
 import { Input, Output } from './bytes.ts';
 import { Cache, SchemaCache } from './cache.ts';
 import type { SerdeUser } from './edition.ts';

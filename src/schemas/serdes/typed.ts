@@ -1,7 +1,7 @@
 /** Decodes and encodes records of any schema language as typed values, for the command line, the sinks and the console. */
 
-import type { JsonContext } from '../../client/json-options.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { ConformOptions } from '../../values/conform.ts';
 import type { Type, Typed } from '../../values/type.ts';
 import type { Value } from '../../values/value.ts';

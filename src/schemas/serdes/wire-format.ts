@@ -3,9 +3,9 @@
  * schema id before the payload, or a magic byte and GUID in a record header.
  */
 
-import { readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
-import { guidFromBytes, guidToBytes } from '../../protocol/bytes/uuid.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { readUint32, writeInt32 } from '../../core/protocol/bytes/bytes.ts';
+import { guidFromBytes, guidToBytes } from '../../core/protocol/bytes/uuid.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { SchemaOptions } from './options.ts';
 
 const ID = 0;

@@ -1,9 +1,9 @@
 /** The start of every topology: the topics that an application reads. */
 
-import type { JsonContext } from '../../client/json-options.ts';
-import { checkedLater, ofType } from '../../client/option-rules.ts';
-import { type Deserializer, string } from '../../client/serde.ts';
-import type { WithoutSerde } from '../../platform/editions.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
+import { checkedLater, ofType } from '../../core/client/option-rules.ts';
+import { type Deserializer, string } from '../../core/client/serde.ts';
+import type { WithoutSerde } from '../../core/platform/editions.ts';
 import {
   checkingMoves,
   checkingPartitions,

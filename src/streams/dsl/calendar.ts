@@ -1,6 +1,6 @@
 /** Windows that follow the calendar of a time zone. */
 
-import { checkedLater } from '../../client/option-rules.ts';
+import { checkedLater } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import type { Window } from '../operators/windows.ts';
 import { CLOSING_RULES, type ClosingOptions, checkOptions, timingOf } from './options.ts';

@@ -1,6 +1,6 @@
 /** Adds the topic of a PostgreSQL source to a graph, as a table or a stream that has the table's primary key. */
 
-import { checkedLater, ofType, rule } from '../../client/option-rules.ts';
+import { checkedLater, ofType, rule } from '../../core/client/option-rules.ts';
 import { byPrimaryKey, capturedEvents, capturedRecords, capturedTable } from '../operators/captured-rows.ts';
 import { capturedSourceOf } from '../operators/captured-source.ts';
 import { toIds } from '../operators/key-conversion.ts';

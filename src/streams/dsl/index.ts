@@ -2,7 +2,7 @@
 
 import type { StoreRow as Row } from '../topology/types.ts';
 
-export type { Semantics } from '../../client/admin/streams-semantics.ts';
+export type { Semantics } from '../admin/streams-semantics.ts';
 export { Decimal } from '../../values/numbers.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
 export type {

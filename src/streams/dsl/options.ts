@@ -1,6 +1,6 @@
 /** Durations and windows, and the checks of the DSL's arguments. */
 
-import { checkedLater, object, ofType, type Rule, type Rules, rule } from '../../client/option-rules.ts';
+import { checkedLater, object, ofType, type Rule, type Rules, rule } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import type { Timing } from '../operators/event-clock.ts';
 import type { Window } from '../operators/windows.ts';

@@ -1,6 +1,6 @@
 /** Implements `Stream` of api.ts without its type parameters. Each method adds nodes to the graph. */
 
-import { checkedLater, integer, ofType } from '../../client/option-rules.ts';
+import { checkedLater, integer, ofType } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf, commutativeOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';

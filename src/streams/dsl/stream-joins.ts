@@ -1,6 +1,6 @@
 /** Adds the nodes of a join whose left side is a stream. */
 
-import { checkedLater, oneOf } from '../../client/option-rules.ts';
+import { checkedLater, oneOf } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { currentRowJoin, sortedTableJoin, tableLookupJoin } from '../operators/lookup-join.ts';

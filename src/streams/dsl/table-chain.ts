@@ -1,6 +1,6 @@
 /** Implements `Table` of api.ts without its type parameters. Each method adds nodes to the graph. */
 
-import { checkedLater } from '../../client/option-rules.ts';
+import { checkedLater } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf, withNaNMeans } from '../operators/aggregator.ts';
 import { synchronous } from '../operators/buffers.ts';

@@ -3,8 +3,8 @@
  * until the tables that it joins are complete. Here the test publishes the progress, and such records are *parked*.
  */
 
-import { stampHeader, type TopicProgress } from '../../protocol/reading/progress.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { stampHeader, type TopicProgress } from '../../core/protocol/reading/progress.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { TopologyError } from '../errors.ts';
 import { isWatermark, UNKNOWN } from '../topology/clocks.ts';
 import { ProgressTable } from '../topology/progress-table.ts';

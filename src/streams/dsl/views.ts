@@ -1,6 +1,6 @@
 /** Adds the nodes through which the rows of a table leave their task, each with a memory of what it has sent. */
 
-import { ofType } from '../../client/option-rules.ts';
+import { ofType } from '../../core/client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { type ExitRoutes, exit } from '../operators/exits.ts';
 import { gate } from '../operators/gate.ts';

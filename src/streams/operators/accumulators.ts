@@ -5,7 +5,7 @@
  * grouped table remembers and retracts terms, so a changed function cannot make it subtract what it has not added.
  */
 
-import { firstIndex } from '../../platform/binary-search.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 import { copy, encodeState } from '../state/codec.ts';
 import { idOf } from '../state/keys.ts';
 import { type RowMember, rankedOf, sortKeyOf, valueOfRanked } from '../state/sort-keys.ts';

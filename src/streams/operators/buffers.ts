@@ -1,6 +1,6 @@
 /** Operators that hold records in memory. They are empty at every commit, so they need no store. */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { NEVER, type Progress } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';

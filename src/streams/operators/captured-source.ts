@@ -1,8 +1,8 @@
 /** Decodes the records of a PostgreSQL source, in either format, to rows and their primary keys. */
 
-import type { JsonContext } from '../../client/json-options.ts';
-import { type Deserializer, forClient, json, text } from '../../client/serde.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
+import { type Deserializer, forClient, json, text } from '../../core/client/serde.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { converterOf } from '../../values/captured-values.ts';
 import {
   COLUMNS_HEADER,

@@ -1,7 +1,7 @@
 /** The headers that tell a sink which row a tombstone deletes. */
 
-import { stringifyExact } from '../../client/exact-json.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import {
   DELETE_HEADERS,
   KEY_FIELDS_HEADER,

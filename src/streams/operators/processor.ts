@@ -1,6 +1,6 @@
 /** The processor API: application code with state and timers for each key. */
 
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { Duration } from '../dsl/options.ts';
 import { copy } from '../state/codec.ts';
 import type { Slot } from '../state/timeline.ts';

@@ -3,7 +3,7 @@
  * All claims are kept and the smallest old key wins, so the result does not depend on their order of arrival.
  */
 
-import { firstIndex } from '../../platform/binary-search.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 import { copy, encodeState } from '../state/codec.ts';
 import { INTERNAL_IDS } from '../state/keys.ts';
 import type { Store } from '../state/store.ts';

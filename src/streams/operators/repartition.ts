@@ -1,6 +1,6 @@
 /** Sends records through an internal topic, so that all records of a key reach the same task. */
 
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { originOf, type Repartitioned } from '../errors.ts';
 import { decodeState, encodeState } from '../state/codec.ts';
 import { idOfToken } from '../state/keys.ts';

@@ -3,7 +3,7 @@
  * kept in the table's own store under a reserved prefix, so the join has no topic of its own.
  */
 
-import { firstIndex } from '../../platform/binary-search.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 import { copy } from '../state/codec.ts';
 import type { Row, Store } from '../state/store.ts';
 import { type Rows, type Slot, Timeline } from '../state/timeline.ts';

@@ -1,6 +1,6 @@
 /** Reads records from topics and writes them to topics. */
 
-import type { JsonContext } from '../../client/json-options.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import {
   type Deserializer,
   forClient,
@@ -9,8 +9,8 @@ import {
   bytes as rawBytes,
   type Serializer,
   string,
-} from '../../client/serde.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+} from '../../core/client/serde.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import {

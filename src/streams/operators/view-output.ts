@@ -10,9 +10,9 @@
  * A task that starts before that deletion has been committed begins at the first step again.
  */
 
-import { parseExact } from '../../client/exact-json.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { parseExact } from '../../core/client/exact-json.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { KEY_FIELDS_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
 import { decodeState } from '../state/codec.ts';

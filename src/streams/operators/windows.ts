@@ -1,6 +1,6 @@
 /** Aggregations over tumbling, hopping, cumulating, sliding (KIP-450) and session (KIP-94) windows. */
 
-import { firstIndex } from '../../platform/binary-search.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 import { copy } from '../state/codec.ts';
 import type { Row } from '../state/store.ts';
 import type { Slot, Timeline } from '../state/timeline.ts';

@@ -1,7 +1,7 @@
 /** Queries between instances over HTTP, authenticated with a shared secret. */
 
-import { withLimits } from '../../client/limits.ts';
-import { PeerHttp, PeerRejection } from '../../transport/http/peer-http.ts';
+import { withLimits } from '../../core/client/limits.ts';
+import { PeerHttp, PeerRejection } from '../../core/transport/http/peer-http.ts';
 import { StreamsError } from '../runtime/failures.ts';
 import { checkOption } from '../runtime/options.ts';
 import type { QueryTransport } from './transport.ts';

@@ -1,9 +1,9 @@
 /** Runs a query on the instances whose active tasks have the store, and merges their committed rows. */
 
-import { addTo } from '../../client/grouping.ts';
-import { bounded, type CallOptions, throwIfAborted } from '../../client/waiting.ts';
-import { retry } from '../../platform/time/retry.ts';
-import { partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import { addTo } from '../../core/client/grouping.ts';
+import { bounded, type CallOptions, throwIfAborted } from '../../core/client/waiting.ts';
+import { retry } from '../../core/platform/time/retry.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
 import type { Context } from '../runtime/context.ts';
 import { reasonOf, StreamsError } from '../runtime/failures.ts';
 import type { Instance } from '../runtime/instance.ts';

@@ -1,7 +1,7 @@
 /** The query methods of `app.store()`. */
 
-import type { CallbackOptions, CallOptions } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
+import type { CallbackOptions, CallOptions } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import { idOf, type Key, keyFrom } from '../state/keys.ts';
 import type { StoreQuery, StoreRow } from '../topology/types.ts';
 import { checkQuery } from './router.ts';

@@ -3,7 +3,7 @@
  * another task may hold them. To bound its memory, each scan covers a range of key hashes, which shrinks until it fits.
  */
 
-import { murmur2, partitionOfKey } from '../../protocol/keys/murmur2.ts';
+import { murmur2, partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
 import { textOf } from '../state/packing.ts';
 import { utf8 } from '../topology/context.ts';
 import type { RawRecord, TableInput } from '../topology/types.ts';

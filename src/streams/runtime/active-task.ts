@@ -1,9 +1,9 @@
 /** Feeds a restored task from its inputs, and connects it to the instance's transaction. */
 
-import type { Commit } from '../../client/consumer/offset-committer.ts';
-import type { Delivery } from '../../client/producer/accumulator.ts';
-import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
-import { extendEnds } from '../../protocol/reading/progress.ts';
+import type { Commit } from '../../core/client/consumer/offset-committer.ts';
+import type { Delivery } from '../../core/client/producer/accumulator.ts';
+import type { ConsumerTracer, ProcessSpan } from '../../core/client/tracing.ts';
+import { extendEnds } from '../../core/protocol/reading/progress.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';

@@ -1,10 +1,10 @@
 /** What an application does about partitions that are added to its inputs. */
 
-import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
-import { keyOf } from '../../client/topic-partition.ts';
-import { ZERO_UUID } from '../../protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../protocol/errors/errors.ts';
-import { Metadata } from '../../protocol/messages/metadata.ts';
+import { fetchCommitted } from '../../core/client/consumer/offset-resolver.ts';
+import { keyOf } from '../../core/client/topic-partition.ts';
+import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
+import { Metadata } from '../../core/protocol/messages/metadata.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';

@@ -3,7 +3,7 @@
  * turn, and waits until they are processed. Unlike a lag of zero, that also happens under continuous load.
  */
 
-import type { TopicPartition } from '../../client/topic-partition.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
 import { NEVER, UNKNOWN } from '../topology/clocks.ts';
 import type { ProgressTable, SourceState } from '../topology/progress-table.ts';
 import type { Route } from '../topology/route.ts';

@@ -1,9 +1,9 @@
 /** Rejects a version of an application that would continue from state or offsets that do not fit it. */
 
-import { Consumer } from '../../client/consumer/consumer.ts';
-import type { TopicPartition } from '../../client/topic-partition.ts';
-import { ChangeSignal } from '../../client/waiting.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
+import { ChangeSignal } from '../../core/client/waiting.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { viewNameOf } from '../topology/graph.ts';
 import type { Lineage, StoreSpec, Topology } from '../topology/types.ts';
 import { type CommitMetadata, hashOf, withoutStores } from './commit-metadata.ts';

@@ -1,8 +1,8 @@
 /** Identifies the code that computes the tables of an application, so that a start with the same code skips the refresh. */
 
-import { bytes, FOR_CLIENT, jsonSerde, string } from '../../client/serde.ts';
-import { fingerprintOf } from '../../platform/process/fingerprint.ts';
-import { packageVersion } from '../../platform/process/package.ts';
+import { bytes, FOR_CLIENT, jsonSerde, string } from '../../core/client/serde.ts';
+import { fingerprintOf } from '../../core/platform/process/fingerprint.ts';
+import { packageVersion } from '../../core/platform/process/package.ts';
 import { Decimal } from '../../values/numbers.ts';
 import { declarationOf, isAggregator } from '../operators/aggregator.ts';
 import { decimal, trimScale } from '../operators/totals.ts';

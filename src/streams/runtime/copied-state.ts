@@ -3,12 +3,12 @@
  * cut copies them independently, and keeps its copy of a topic that a reset has replaced.
  */
 
-import { lineageOf } from '../../client/cluster/lineage.ts';
-import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
-import { keyOf, partitionName } from '../../client/topic-partition.ts';
-import type { TopicLineage } from '../../protocol/messages/topic-origins.ts';
-import { continuedEnd } from '../../protocol/recovery/lineage.ts';
-import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/recovery/offset-gaps.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
+import { fetchCommitted } from '../../core/client/consumer/offset-resolver.ts';
+import { keyOf, partitionName } from '../../core/client/topic-partition.ts';
+import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
+import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
+import { gapsOf, isResumeOffset, pastGaps } from '../../core/protocol/recovery/offset-gaps.ts';
 import { isWatermark } from '../topology/clocks.ts';
 import type { StoreSpec, Subtopology } from '../topology/types.ts';
 import { type CommitMetadata, decodeMetadata, entriesOf, hashOf, tagOf } from './commit-metadata.ts';

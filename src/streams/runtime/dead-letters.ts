@@ -1,13 +1,13 @@
 /** Builds the dead letters of an instance, and shortens their error text to what the topic accepts. */
 
 import type { Admin } from '../../client/admin/admin.ts';
-import { isRetriable } from '../../client/errors.ts';
-import { headersOf, type SerializedRecord } from '../../client/producer/record-serializer.ts';
-import { TOO_LARGE } from '../../client/producer/sender-types.ts';
-import { asError, asText } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { withErrorFitted } from '../../protocol/queues/dead-letter-size.ts';
-import { sizeAsBatch } from '../../protocol/records/record-batch-builder.ts';
+import { isRetriable } from '../../core/client/errors.ts';
+import { headersOf, type SerializedRecord } from '../../core/client/producer/record-serializer.ts';
+import { TOO_LARGE } from '../../core/client/producer/sender-types.ts';
+import { asError, asText } from '../../core/platform/as-error.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { RawRecord } from '../topology/types.ts';
 import { RestartError, reasonOf } from './failures.ts';

@@ -1,6 +1,6 @@
 /** Keeps a change of the client's edition from silently changing the results of an application that has state. */
 
-import { warnOfDefault } from '../../platform/editions.ts';
+import { warnOfDefault } from '../../core/platform/editions.ts';
 import type { Committed } from './changes.ts';
 import type { CommitMetadata } from './commit-metadata.ts';
 import type { Context } from './context.ts';

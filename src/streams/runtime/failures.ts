@@ -1,9 +1,9 @@
 /** The errors of the runtime, and the rule that decides which failures an instance recovers from. */
 
-import { ClientError, isRetriable, mustRejoin } from '../../client/errors.ts';
-import { asError, asText } from '../../platform/as-error.ts';
-import { registerTwin } from '../../platform/process/twin-classes.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { ClientError, isRetriable, mustRejoin } from '../../core/client/errors.ts';
+import { asError, asText } from '../../core/platform/as-error.ts';
+import { registerTwin } from '../../core/platform/process/twin-classes.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 
 /** An application cannot run, or a query has failed. The message gives the cause and the remedy. */
 export class StreamsError extends Error {

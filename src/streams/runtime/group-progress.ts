@@ -3,8 +3,8 @@
  * offsets, so they lag behind, and stand still while an instance is down.
  */
 
-import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
-import { keyOf } from '../../client/topic-partition.ts';
+import { fetchCommitted } from '../../core/client/consumer/offset-resolver.ts';
+import { keyOf } from '../../core/client/topic-partition.ts';
 import { type ClockReport, NEVER, SourceClock, UNKNOWN } from '../topology/clocks.ts';
 import { savedCommitTimeOf } from '../topology/consistent-task.ts';
 import { type Peer, savedClockOf } from '../topology/time.ts';

@@ -1,16 +1,16 @@
 /** Reads the progress topics of the inputs with a long poll, so that a watermark arrives together with its records. */
 
-import { Consumer } from '../../client/consumer/consumer.ts';
-import type { PolledRecord } from '../../client/task-loop.ts';
-import { abortable, ChangeSignal } from '../../client/waiting.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import { abortable, ChangeSignal } from '../../core/client/waiting.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   parseProgress,
   progressTopicOf,
   type SourceTime,
   type TopicProgress,
-} from '../../protocol/reading/progress.ts';
+} from '../../core/protocol/reading/progress.ts';
 import { textOf } from '../state/packing.ts';
 import { ProgressTable } from '../topology/progress-table.ts';
 import { type Context, READER_OPTIONS } from './context.ts';

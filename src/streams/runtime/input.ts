@@ -1,9 +1,9 @@
 /** One input partition of a task: its position, and the records that are polled but not yet processed. */
 
-import type { Commit } from '../../client/consumer/offset-committer.ts';
-import type { PolledRecord } from '../../client/task-loop.ts';
-import type { TopicPartition } from '../../client/topic-partition.ts';
-import { assert } from '../../platform/assert.ts';
+import type { Commit } from '../../core/client/consumer/offset-committer.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { type InputTime, savedClocksOf } from '../topology/time.ts';
 import { encodeInputFacts } from './commit-metadata.ts';
 import { MUST_COMPARE, type TombstoneWatch } from './tombstone-watch.ts';

@@ -1,16 +1,16 @@
 /** One running instance of an application: its group membership, and one session after another. */
 
-import { retryDelayMs } from '../../client/cluster/backoff.ts';
-import { ClientError, closedError } from '../../client/errors.ts';
-import { isRejectedCredential } from '../../client/rejected-credentials.ts';
-import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { retryDelayMs } from '../../core/client/cluster/backoff.ts';
+import { ClientError, closedError } from '../../core/client/errors.ts';
+import { isRejectedCredential } from '../../core/client/rejected-credentials.ts';
+import { abortable, atMostUntil, ChangeSignal } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   ADDED_PARTITIONS_TAG,
   STREAMS_STATUS,
   type StreamsGroupHeartbeatResponse,
-} from '../../protocol/messages/streams-group-heartbeat.ts';
+} from '../../core/protocol/messages/streams-group-heartbeat.ts';
 import type { QueryEndpoint } from '../queries/transport.ts';
 import { GROWN_TABLE_ADVICE } from './added-partitions.ts';
 import type { Context } from './context.ts';

@@ -1,21 +1,21 @@
 /** Keeps an instance in its streams group (KIP-1071). Heartbeats continue while tasks restore or commit. */
 
-import { retryDelayMs } from '../../client/cluster/backoff.ts';
-import type { Cluster } from '../../client/cluster/cluster.ts';
-import { type CommitIdentity, notMemberError } from '../../client/consumer/offset-committer.ts';
-import { isRetriable, mustRejoin } from '../../client/errors.ts';
-import { addTo } from '../../client/grouping.ts';
-import { Alarm } from '../../client/waiting.ts';
-import { asError } from '../../platform/as-error.ts';
-import { uuidFrom } from '../../protocol/bytes/uuid.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors/errors.ts';
+import { retryDelayMs } from '../../core/client/cluster/backoff.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import { type CommitIdentity, notMemberError } from '../../core/client/consumer/offset-committer.ts';
+import { isRetriable, mustRejoin } from '../../core/client/errors.ts';
+import { addTo } from '../../core/client/grouping.ts';
+import { Alarm } from '../../core/client/waiting.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   type StreamsGroupHeartbeatRequest as Request,
   type StreamsGroupHeartbeatResponse as Response,
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
   type Tasks,
-} from '../../protocol/messages/streams-group-heartbeat.ts';
+} from '../../core/protocol/messages/streams-group-heartbeat.ts';
 
 const MEMBER_EPOCH = { join: 0, leave: -1 } as const;
 const HEARTBEAT_TIMEOUT_MS = 3_000;

@@ -1,8 +1,8 @@
 /** Gives a task the tombstones that expired before its tables read them. */
 
-import type { PolledRecord } from '../../client/task-loop.ts';
-import { partitionName } from '../../client/topic-partition.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import type { PolledRecord } from '../../core/client/task-loop.ts';
+import { partitionName } from '../../core/client/topic-partition.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import { NO_HEADERS, utf8 } from '../topology/context.ts';
 import type { TableInput } from '../topology/types.ts';
 import type { TableScans } from './absent-keys.ts';

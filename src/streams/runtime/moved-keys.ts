@@ -3,7 +3,7 @@
  * keeps the old record of a moved key, so the order in which the partitions are read must not decide.
  */
 
-import { murmur2 } from '../../protocol/keys/murmur2.ts';
+import { murmur2 } from '../../core/protocol/keys/murmur2.ts';
 import type { RawRecord } from '../topology/types.ts';
 
 /** A loaded table is read almost in the order of writing, so only this many keys are remembered. */

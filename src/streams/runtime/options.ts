@@ -1,8 +1,8 @@
 /** The options of a stream processing application, and their defaults. */
 
-import type { Semantics } from '../../client/admin/streams-semantics.ts';
-import { ClientError } from '../../client/errors.ts';
-import { withLimits } from '../../client/limits.ts';
+import type { Semantics } from '../admin/streams-semantics.ts';
+import { ClientError } from '../../core/client/errors.ts';
+import { withLimits } from '../../core/client/limits.ts';
 import {
   check,
   checkedLater,
@@ -14,9 +14,9 @@ import {
   type Rules,
   rule,
   withMethods,
-} from '../../client/option-rules.ts';
-import { withEdition } from '../../platform/editions.ts';
-import { COMPRESSION, type CompressionName } from '../../protocol/codecs/compression.ts';
+} from '../../core/client/option-rules.ts';
+import { withEdition } from '../../core/platform/editions.ts';
+import { COMPRESSION, type CompressionName } from '../../core/protocol/codecs/compression.ts';
 import { SEMANTICS_RULE, VIEW_RULES, type ViewOptions } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';

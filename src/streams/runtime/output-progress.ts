@@ -1,15 +1,15 @@
 /** Publishes the watermarks of one task's output topics, in the transactions that hold their records. */
 
-import type { Delivery } from '../../client/producer/accumulator.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import type { Delivery } from '../../core/client/producer/accumulator.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   extendEnds,
   PROGRESS_CONFIGS,
   progressTopicOf,
   stampHeader,
   topicProgressRecord,
-} from '../../protocol/reading/progress.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+} from '../../core/protocol/reading/progress.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
 import { utf8 } from '../topology/context.ts';
 import type { Subtopology } from '../topology/types.ts';

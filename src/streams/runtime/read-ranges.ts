@@ -1,7 +1,7 @@
 /** Reads a bounded part of a topic for a check, beside the processing of tasks. */
 
-import { Consumer } from '../../client/consumer/consumer.ts';
-import type { TopicPartition } from '../../client/topic-partition.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
 import type { RawRecord } from '../topology/types.ts';
 import { type Context, READER_OPTIONS } from './context.ts';
 

@@ -1,13 +1,13 @@
 /** Copies changelogs and global tables into their stores, concurrently with the processing of other tasks. */
 
-import { lineageOf } from '../../client/cluster/lineage.ts';
-import { Consumer } from '../../client/consumer/consumer.ts';
-import { LogTruncationError, OffsetResetError } from '../../client/errors.ts';
-import { string } from '../../client/serde.ts';
-import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
-import type { TopicPartition } from '../../client/topic-partition.ts';
-import { abortable } from '../../client/waiting.ts';
-import { shifted } from '../../protocol/recovery/offset-gaps.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import { LogTruncationError, OffsetResetError } from '../../core/client/errors.ts';
+import { string } from '../../core/client/serde.ts';
+import { type PolledRecord, TaskLoop } from '../../core/client/task-loop.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
+import { abortable } from '../../core/client/waiting.ts';
+import { shifted } from '../../core/protocol/recovery/offset-gaps.ts';
 import { ProcessingError } from '../errors.ts';
 import { unpackState } from '../state/packing.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';

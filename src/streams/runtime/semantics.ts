@@ -6,10 +6,10 @@ import {
   type Semantics,
   semanticsOfCommit,
   semanticsTopicOf,
-} from '../../client/admin/streams-semantics.ts';
-import { isRetriable } from '../../client/errors.ts';
-import { EDITION } from '../../platform/editions.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+} from '../admin/streams-semantics.ts';
+import { isRetriable } from '../../core/client/errors.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { Committed } from './changes.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';

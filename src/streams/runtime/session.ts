@@ -3,10 +3,10 @@
  * committed, so recovery is the same for every failure: discard the session and start another.
  */
 
-import { Consumer } from '../../client/consumer/consumer.ts';
-import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
-import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import { type PolledRecord, TaskLoop } from '../../core/client/task-loop.ts';
+import { abortable, atMostUntil, ChangeSignal } from '../../core/client/waiting.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { TableScans } from './absent-keys.ts';
 import { ActiveTask, type TopicTimes } from './active-task.ts';

@@ -1,11 +1,11 @@
 /** The checks before an instance joins its group, so that a faulty deployment does not disturb running instances. */
 
-import { topicName } from '../../client/admin/topics.ts';
-import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
-import { EDITION } from '../../platform/editions.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
-import { DEAD_LETTER_BYTES_MAX } from '../../protocol/queues/dead-letter-headers.ts';
+import { topicName } from '../../core/client/admin/topics.ts';
+import { fetchCommitted } from '../../core/client/consumer/offset-resolver.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { Topology as WireTopology } from '../../core/protocol/messages/streams-group-heartbeat.ts';
+import { DEAD_LETTER_BYTES_MAX } from '../../core/protocol/topics/dead-letter-headers.ts';
 import type { InternalTopic, Subtopology } from '../topology/types.ts';
 import {
   type Committed,

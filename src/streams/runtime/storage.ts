@@ -1,7 +1,7 @@
 /** The committed state of an instance. It outlives aborted transactions and changes of a task's role. */
 
-import type { TopicPartition } from '../../client/topic-partition.ts';
-import type { OffsetGaps } from '../../protocol/recovery/offset-gaps.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
+import type { OffsetGaps } from '../../core/protocol/recovery/offset-gaps.ts';
 import { MemoryBackend, MemoryBudget, type StoreBackend } from '../state/backend.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { taskIdOf } from './member.ts';

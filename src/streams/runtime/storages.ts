@@ -1,8 +1,8 @@
 /** The values of the option `storage`, and its default. */
 
-import { defaultStateDirectory, openCacheFiles, removeAbandoned } from '../../platform/disk/cache-files.ts';
-import { LmdbTables } from '../../platform/disk/lmdb-tables.ts';
-import { nodeMemory } from '../../platform/process/memory.ts';
+import { defaultStateDirectory, openCacheFiles, removeAbandoned } from '../../core/platform/disk/cache-files.ts';
+import { LmdbTables } from '../../core/platform/disk/lmdb-tables.ts';
+import { nodeMemory } from '../../core/platform/process/memory.ts';
 import { DiskTables } from '../state/disk/tables.ts';
 import { ABANDONED_MS, bufferedStorage, type Tables } from './buffered-store.ts';
 import type { Context } from './context.ts';

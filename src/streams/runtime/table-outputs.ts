@@ -1,7 +1,7 @@
 /** The checks at start that keep the output topics of tables equal to those tables. */
 
-import { ensureTopic } from '../../client/ensure-topic.ts';
-import { warnOfDefault } from '../../platform/editions.ts';
+import { ensureTopic } from '../../core/client/ensure-topic.ts';
+import { warnOfDefault } from '../../core/platform/editions.ts';
 import type { Context } from './context.ts';
 import { StreamsError } from './failures.ts';
 

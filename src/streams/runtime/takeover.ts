@@ -1,10 +1,10 @@
 /** Prepares a task to become active: fences its previous owner, finds its offsets and restores its stores. */
 
-import type { OffsetAndEpoch } from '../../client/consumer/ledger.ts';
-import { fetchCommitted, fetchEpochEnd } from '../../client/consumer/offset-resolver.ts';
-import { keyOf, partitionName, type TopicPartition } from '../../client/topic-partition.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
-import { countOffsets } from '../../protocol/recovery/offset-gaps.ts';
+import type { OffsetAndEpoch } from '../../core/client/consumer/ledger.ts';
+import { fetchCommitted, fetchEpochEnd } from '../../core/client/consumer/offset-resolver.ts';
+import { keyOf, partitionName, type TopicPartition } from '../../core/client/topic-partition.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import type { Subtopology, TableInput } from '../topology/types.ts';
 import type { TableScans } from './absent-keys.ts';
 import { type FirstCounts, firstPartitionCountOf } from './added-partitions.ts';

@@ -1,7 +1,7 @@
 /** The events, counters and log lines of an instance. */
 
-import type { ClientRuntime } from '../../client/cluster/rpc.ts';
-import { Emitter } from '../../client/emitter.ts';
+import type { ClientRuntime } from '../../core/client/cluster/rpc.ts';
+import { Emitter } from '../../core/client/emitter.ts';
 import type { ProcessingError } from '../errors.ts';
 import { ANOMALIES, type Anomaly, noRecordCounts, type RecordCounts } from '../topology/anomalies.ts';
 

@@ -3,9 +3,9 @@
  * `delete.retention.ms` after it is written, so a table is safe if it has read everything older than that.
  */
 
-import { compactionProgressOf } from '../../client/cluster/compaction-progress.ts';
-import type { TopicPartition } from '../../client/topic-partition.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { compactionProgressOf } from '../../core/client/cluster/compaction-progress.ts';
+import type { TopicPartition } from '../../core/client/topic-partition.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { NEVER } from '../topology/clocks.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError } from './failures.ts';

@@ -1,6 +1,6 @@
 /** Reports how far a task of a consistent application is, and warns when it stands still. */
 
-import { progressTopicOf } from '../../protocol/reading/progress.ts';
+import { progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
 import type { TaskCuts } from '../topology/time.ts';
 import type { Context } from './context.ts';

@@ -1,9 +1,9 @@
 /** What a task does for its views beside processing records: it re-evaluates its tables, and reads its outputs back. */
 
-import { Consumer } from '../../client/consumer/consumer.ts';
-import { abortable } from '../../client/waiting.ts';
-import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors/errors.ts';
+import { Consumer } from '../../core/client/consumer/consumer.ts';
+import { abortable } from '../../core/client/waiting.ts';
+import { sleep } from '../../core/platform/time/retry.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';
 import type { OutputRead, Task, ViewHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';

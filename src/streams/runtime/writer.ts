@@ -1,10 +1,10 @@
 /** Writes the output, changelogs and input offsets of all tasks of an instance in one transaction (KIP-447). */
 
-import type { Commit } from '../../client/consumer/offset-committer.ts';
-import type { Delivery } from '../../client/producer/accumulator.ts';
-import type { SerializedRecord } from '../../client/producer/record-serializer.ts';
-import { TransactionalProducer } from '../../client/producer/transactional-producer.ts';
-import { assert } from '../../platform/assert.ts';
+import type { Commit } from '../../core/client/consumer/offset-committer.ts';
+import type { Delivery } from '../../core/client/producer/accumulator.ts';
+import type { SerializedRecord } from '../../core/client/producer/record-serializer.ts';
+import { TransactionalProducer } from '../../core/client/producer/transactional-producer.ts';
+import { assert } from '../../core/platform/assert.ts';
 import type { Context } from './context.ts';
 import type { Member } from './member.ts';
 

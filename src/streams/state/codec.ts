@@ -4,9 +4,9 @@
  * pass. Earlier releases ignore the notes, so they can read most of these values during a rolling upgrade.
  */
 
-import { type Digits, digitsOf, rememberDigits } from '../../client/exact-json.ts';
-import { isNodeBytes, nodeBytesOf } from '../../platform/node-bytes.ts';
-import { avroBranch, rememberBranch } from '../../platform/record-names.ts';
+import { type Digits, digitsOf, rememberDigits } from '../../core/client/exact-json.ts';
+import { isNodeBytes, nodeBytesOf } from '../../core/platform/node-bytes.ts';
+import { avroBranch, rememberBranch } from '../../core/platform/record-names.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { Decimal } from '../../values/numbers.ts';
 import { Interval, TimeValue } from '../../values/times.ts';

@@ -1,6 +1,6 @@
 /** Identifies a value that an operator has sent, without storing it. */
 
-import { sha256Base64 } from '../../platform/crypto/digests.ts';
+import { sha256Base64 } from '../../core/platform/crypto/digests.ts';
 import { encodeState } from './codec.ts';
 
 /** 120 bits. */

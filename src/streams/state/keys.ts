@@ -10,8 +10,8 @@
  * stateful operator, to turn the IDs of its results back into keys.
  */
 
-import { isNodeBytes, nodeBytesOf } from '../../platform/node-bytes.ts';
-import { avroBranch, rememberBranch } from '../../platform/record-names.ts';
+import { isNodeBytes, nodeBytesOf } from '../../core/platform/node-bytes.ts';
+import { avroBranch, rememberBranch } from '../../core/platform/record-names.ts';
 import { decodeState, defaultsOf, encodeState, isRecord } from './codec.ts';
 
 /** A key that `keyBy` converts to a string. Null and undefined mean that there is no key. */

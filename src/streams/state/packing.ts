@@ -5,8 +5,8 @@
  * Packed form: `text (0xff length bytes text)*`, where `length` is a big-endian 32-bit integer.
  */
 
-import { string } from '../../client/serde.ts';
-import { readUint32, writeInt32 } from '../../protocol/bytes/bytes.ts';
+import { string } from '../../core/client/serde.ts';
+import { readUint32, writeInt32 } from '../../core/protocol/bytes/bytes.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { HEX_BYTES_MAX } from './codec.ts';
 

@@ -1,6 +1,6 @@
 /** The uncommitted changes of a store, held as decoded values above its backend. */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import type { StoreBackend } from './backend.ts';
 import { decodeState, encodeState } from './codec.ts';
 

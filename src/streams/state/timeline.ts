@@ -1,7 +1,7 @@
 /** An index of the rows of a store by record key and by time, for windows, join buffers and timers. */
 
-import { assert } from '../../platform/assert.ts';
-import { firstIndex } from '../../platform/binary-search.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 import type { Row, Store } from './store.ts';
 
 /** The position of a row. For a buffered record, `start` is its timestamp and `end` is a sequence number. */

@@ -5,7 +5,7 @@
  * The aggregate that owns a set keeps its *head*. Heads and entries are never changed in place.
  */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { INTERNAL_IDS } from './keys.ts';
 import type { Row, Store } from './store.ts';
 

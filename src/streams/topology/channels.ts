@@ -3,8 +3,8 @@
  * source topic, or what one upstream task has written to a partition of a repartition topic.
  */
 
-import { string } from '../../client/serde.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { string } from '../../core/client/serde.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { StoredQueue } from '../state/queue.ts';
 import type { Store } from '../state/store.ts';
 import { NEVER, UNKNOWN, watermarkHeaders } from './clocks.ts';

@@ -1,7 +1,7 @@
 /** The event time of a task's input partitions, and the records that carry watermarks through repartition topics. */
 
-import { string } from '../../client/serde.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { string } from '../../core/client/serde.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { RawRecord } from './raw-record.ts';
 
 /** How far event time has advanced at one point of a topology. */

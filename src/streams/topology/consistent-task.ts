@@ -3,7 +3,7 @@
  * stops at cuts, where every table equals its query over one state of the database. Only then do the gates open.
  */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { ProcessingError } from '../errors.ts';
 import { packState } from '../state/packing.ts';
 import { Store } from '../state/store.ts';

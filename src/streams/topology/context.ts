@@ -1,8 +1,8 @@
 /** What the operators of one task share: stores, hooks, the current record and error handling. */
 
-import { string } from '../../client/serde.ts';
-import { InvariantError } from '../../platform/assert.ts';
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import { string } from '../../core/client/serde.ts';
+import { InvariantError } from '../../core/platform/assert.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import { textOfId } from '../state/keys.ts';

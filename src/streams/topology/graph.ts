@@ -1,6 +1,6 @@
 /** Collects the nodes that the DSL creates, and divides them into subtopologies. */
 
-import type { JsonContext } from '../../client/json-options.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import { TopologyError } from '../errors.ts';
 import { checkAcyclic, checkConsistent, consistentSubtopology, reaches } from './consistent-plan.ts';
 import { lineagesOf } from './lineage.ts';

@@ -1,6 +1,6 @@
 /** What the writers of the input topics have published about their progress. */
 
-import type { SourceTime, TopicProgress } from '../../protocol/reading/progress.ts';
+import type { SourceTime, TopicProgress } from '../../core/protocol/reading/progress.ts';
 import { NEVER, UNKNOWN } from './clocks.ts';
 import type { Route } from './route.ts';
 

@@ -1,4 +1,4 @@
-import type { RecordHeader } from '../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 
 /** An input record before decoding. */
 export interface RawRecord {

@@ -1,6 +1,6 @@
 /** Runs the operators of one subtopology for one partition. */
 
-import { assert } from '../../platform/assert.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { packState } from '../state/packing.ts';
 import { isWatermark, type SourceClock } from './clocks.ts';
 import { type Emit, type Hooks, NO_HEADERS, TaskContext, utf8 } from './context.ts';

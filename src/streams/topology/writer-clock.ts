@@ -1,6 +1,6 @@
 /** Follows the watermark that the writer of a topic has published, in one partition. */
 
-import { type Stamp, stampOf, TIME_HEADER } from '../../protocol/reading/progress.ts';
+import { type Stamp, stampOf, TIME_HEADER } from '../../core/protocol/reading/progress.ts';
 import { type SourceClock, UNKNOWN } from './clocks.ts';
 import type { ProgressTable } from './progress-table.ts';
 import type { RawRecord } from './raw-record.ts';

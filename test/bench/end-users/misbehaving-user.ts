@@ -1,7 +1,7 @@
 import type { RequestOptions } from 'node:http';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
-import { Produce, type ProduceResponse } from '../../../src/protocol/messages/produce.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
+import { Produce, type ProduceResponse } from '../../../src/core/protocol/messages/produce.ts';
 import {
   type Encoded,
   encode,

@@ -5,12 +5,12 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
-import { DescribeAcls } from '../../../src/protocol/messages/describe-acls.ts';
-import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
-import { FROM, Subscribe, type SubscribeRequest } from '../../../src/protocol/messages/subscribe.ts';
-import type { ProducerStamp } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { COMPRESSION } from '../../../src/core/protocol/codecs/compression.ts';
+import { DescribeAcls } from '../../../src/core/protocol/messages/describe-acls.ts';
+import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
+import { FROM, Subscribe, type SubscribeRequest } from '../../../src/core/protocol/messages/subscribe.ts';
+import type { ProducerStamp } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { times } from '../../fuzz/harness/draw.ts';
 import { encode, failureIn } from '../../server/support/raw-client.ts';
 import {

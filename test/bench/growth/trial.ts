@@ -5,7 +5,7 @@ import { readFileSync, truncateSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
 import { type Admin, Odradek } from '../../../src/client/node.ts';
-import { forEachConcurrently } from '../../../src/platform/worker-pool.ts';
+import { forEachConcurrently } from '../../../src/core/platform/worker-pool.ts';
 
 export const VALUE = 'x'.repeat(200);
 /** Longer than the interval of `probe.mjs`. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { markerName } from '../../../chaos/cluster/marker-names.ts';
-import { encodeMarker } from '../../../src/protocol/records/transaction-marker.ts';
+import { encodeMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
 
 const AT = { topicId: 't', partition: 0 };
 const PRODUCER = { producerId: 7, producerEpoch: 3 };

@@ -2,8 +2,8 @@
 
 import { expect, test, vi } from 'vitest';
 import { ClusterWatch } from '../../../chaos/invariants/index.ts';
-import { LogEnds } from '../../../src/cluster/controller/partitions/log-ends.ts';
-import { PartitionFollowerCore } from '../../../src/storage/replication/partition-follower-core.ts';
+import { LogEnds } from '../../../src/core/cluster/controller/partitions/log-ends.ts';
+import { PartitionFollowerCore } from '../../../src/core/storage/replication/partition-follower-core.ts';
 import { startScene } from '../../server/wrong-node/scene.ts';
 
 /** A compacted partition, whose batches the invariants cannot compare, on two nodes that are not voters. */

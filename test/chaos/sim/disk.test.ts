@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { SimFile } from '../../../chaos/sim/disk-file.ts';
 import { Prng } from '../../../chaos/sim/prng.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import type { Disk } from '../../../src/platform/ports.ts';
+import type { Disk } from '../../../src/core/platform/ports.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (found: Uint8Array | undefined) =>

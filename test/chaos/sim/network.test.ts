@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import type { CloseReason, Connection, ConnectionHandlers } from '../../../src/platform/ports.ts';
-import { encodeRequest } from '../../../src/protocol/encoding/codec.ts';
-import { GrantCredit } from '../../../src/protocol/messages/subscribe.ts';
+import type { CloseReason, Connection, ConnectionHandlers } from '../../../src/core/platform/ports.ts';
+import { encodeRequest } from '../../../src/core/protocol/encoding/codec.ts';
+import { GrantCredit } from '../../../src/core/protocol/messages/subscribe.ts';
 
 const LIMITS = { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 };
 

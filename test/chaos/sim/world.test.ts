@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import type { Platform } from '../../../src/platform/ports.ts';
+import type { Platform } from '../../../src/core/platform/ports.ts';
 
 /** Runs three nodes with messages, writes, partitions and crashes, to exercise every source of randomness. */
 async function chatter(seed: number): Promise<string> {

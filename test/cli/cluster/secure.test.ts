@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../../src/client/node.ts';
-import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
+import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { runBin } from '../support/bin.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;

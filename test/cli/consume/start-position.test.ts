@@ -7,7 +7,7 @@ import {
   parseStart,
   type Start,
 } from '../../../src/cli/consume/start-position.ts';
-import { type LogPosition, offsetsOf } from '../../../src/client/admin/log-position.ts';
+import { type LogPosition, offsetsOf } from '../../../src/core/client/admin/log-position.ts';
 
 const at = (partition: number, offset: number) => ({
   topic: 't',

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { machineLayout } from '../../../src/cli/machine/layout.ts';
-import { resolveConfig } from '../../../src/server/config/config-sources.ts';
+import { resolveConfig } from '../../../src/core/server/config/config-sources.ts';
 
 function configsOf(count: number, ...settings: string[]) {
   const set = ['nodeId=2', 'dataDir=/data', 'voters=1@a:7001,2@b:7001,3@c:7001', ...settings];

@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { topicCheck } from '../../../src/cli/produce/topic-check.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { chunked, produced, sourceOf } from '../support/input.ts';
 
 test('gzip is decompressed, unless bytes are sent as they are', async () => {

@@ -1,7 +1,7 @@
 /** The checksum of a response leaves out the records, so whoever reads batches must verify and refetch them. */
 
 import { expect, test } from 'vitest';
-import '../../../src/client/admin/queues/queues.ts';
+import '../../../src/queues/client/admin/queues.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 
 const VALUES = Array.from({ length: 10 }, (_, i) => `${i}`.padEnd(5000));

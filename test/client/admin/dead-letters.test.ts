@@ -2,11 +2,11 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import '../../../src/client/admin/queues/queues.ts';
+import '../../../src/queues/client/admin/queues.ts';
 import { string } from '../../../src/client/index.ts';
-import { DEAD_LETTER_HEADER } from '../../../src/protocol/queues/dead-letter-headers.ts';
-import { JOB_ID_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
-import { RemovedOffsets } from '../../../src/protocol/queues/removed-offsets.ts';
+import { DEAD_LETTER_HEADER } from '../../../src/core/protocol/topics/dead-letter-headers.ts';
+import { JOB_ID_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
+import { RemovedOffsets } from '../../../src/queues/protocol/removed-offsets.ts';
 import { simulated } from '../support/simulated.ts';
 
 const DEAD_CONFIGS = { 'errors.deadletterqueue.group.enable': true };

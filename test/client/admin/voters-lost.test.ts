@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { votersDuplicated, votersLost } from '../../../src/protocol/recovery/voter-states.ts';
+import { votersDuplicated, votersLost } from '../../../src/core/protocol/recovery/voter-states.ts';
 
 const replica = (replicaId: number, directoryId: string) => ({
   replicaId,

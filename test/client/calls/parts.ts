@@ -2,12 +2,12 @@
 
 // Virtual time does not wait for a module to load.
 import '../../../src/client/admin/operations.ts';
-import '../../../src/client/admin/queues/keys.ts';
-import '../../../src/client/consumer/run/runner.ts';
-import '../../../src/client/security.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import '../../../src/queues/client/admin/keys.ts';
+import '../../../src/core/client/consumer/run/runner.ts';
+import '../../../src/core/client/security.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { TransactionalProducer, WorkerJobContext } from '../../../src/client/index.ts';
-import { LiveClient } from '../../../src/client/live/live-client.ts';
+import { LiveClient } from '../../../src/live/client/live-client.ts';
 import { range, simulatedQueue } from '../queue/simulated-queue.ts';
 import { RECORD } from './calls.ts';
 

@@ -3,7 +3,7 @@
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { expect, test } from 'vitest';
-import { header } from '../../../src/client/serde.ts';
+import { header } from '../../../src/core/client/serde.ts';
 import { IN, NEVER, range, scene, sorted } from './scene.ts';
 
 const matching = (pattern: RegExp) => expect.stringMatching(pattern);

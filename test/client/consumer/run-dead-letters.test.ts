@@ -1,6 +1,6 @@
 /** The dead letter topic of `run` may be deleted, or have a lower size limit than `run` would give it. */
 import { describe, expect, test } from 'vitest';
-import { header } from '../../../src/client/serde.ts';
+import { header } from '../../../src/core/client/serde.ts';
 import { scene } from './scene.ts';
 
 describe.each([

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { UnrecoverableError } from '../../../src/client/errors.ts';
-import { header, json } from '../../../src/client/serde.ts';
+import { UnrecoverableError } from '../../../src/core/client/errors.ts';
+import { header, json } from '../../../src/core/client/serde.ts';
 import { IN, range, scene } from './scene.ts';
 
 const backoff = { type: 'exponential', delayMs: 1_000, jitter: 0 } as const;

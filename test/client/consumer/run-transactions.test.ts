@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { RunTransaction } from '../../../src/client/index.ts';
-import { json } from '../../../src/client/serde.ts';
+import { json } from '../../../src/core/client/serde.ts';
 import { NEVER, range, scene, sorted } from './scene.ts';
 
 const copy = ({ value }: { value: string | null }, { tx }: { tx: RunTransaction }) =>

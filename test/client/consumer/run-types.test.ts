@@ -6,7 +6,7 @@ import type {
   RunOptions,
   RunTransaction,
 } from '../../../src/client/index.ts';
-import { json, string } from '../../../src/client/serde.ts';
+import { json, string } from '../../../src/core/client/serde.ts';
 
 type Order = ConsumerRecord<string, number>;
 

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
-import { Consumer } from '../../../src/client/consumer/consumer.ts';
-import type { RecordHandler, RunOptions } from '../../../src/client/consumer/run/types.ts';
-import { string } from '../../../src/client/serde.ts';
-import { sleep } from '../../../src/platform/time/retry.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
+import type { RecordHandler, RunOptions } from '../../../src/core/client/consumer/run/types.ts';
+import { string } from '../../../src/core/client/serde.ts';
+import { sleep } from '../../../src/core/platform/time/retry.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { P0, setUp } from '../support/consuming.ts';
 import { simulated } from '../support/simulated.ts';
 

@@ -1,9 +1,9 @@
 /** A simulated cluster with the topics `in` and `out`, and an application that reads `in`. */
 
 import { vi } from 'vitest';
-import type { ConsumerOptions } from '../../../src/client/consumer/options.ts';
-import { string } from '../../../src/client/serde.ts';
-import { sleep } from '../../../src/platform/time/retry.ts';
+import type { ConsumerOptions } from '../../../src/core/client/consumer/options.ts';
+import { string } from '../../../src/core/client/serde.ts';
+import { sleep } from '../../../src/core/platform/time/retry.ts';
 import { simulated } from '../support/simulated.ts';
 
 export const IN = { topic: 'in', partition: 0 };

@@ -141,7 +141,7 @@ test.each(['inside', 'before'])('a rebalance between two polls %s a transaction 
     while (consumer.assignment().length === 2) await poll();
     return records;
   };
-  await import('../../../src/client/consumer/run/runner.ts');
+  await import('../../../src/core/client/consumer/run/runner.ts');
   const held = where === 'before' ? await run(collect()) : undefined;
   const both = producer.transaction(async (tx) => {
     await send(tx, held ?? (await collect()));

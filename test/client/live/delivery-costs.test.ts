@@ -2,8 +2,8 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { afterEach, expect, test, vi } from 'vitest';
-import * as compression from '../../../src/protocol/codecs/compression.ts';
-import * as sessions from '../../../src/transport/rpc/rpc-session.ts';
+import * as compression from '../../../src/core/protocol/codecs/compression.ts';
+import * as sessions from '../../../src/core/transport/rpc/rpc-session.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 
 afterEach(() => void vi.restoreAllMocks());

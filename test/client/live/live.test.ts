@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { json, type SubscriptionStart, string } from '../../../src/client/index.ts';
-import * as compression from '../../../src/protocol/codecs/compression.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import * as compression from '../../../src/core/protocol/codecs/compression.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 
 const T0 = { topic: 't', partition: 0 };

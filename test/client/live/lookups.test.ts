@@ -1,7 +1,7 @@
 import { expect, expectTypeOf, test, vi } from 'vitest';
 import { bytes, json, string } from '../../../src/client/index.ts';
-import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
-import { RpcError } from '../../../src/transport/rpc/rpc-error.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { RpcError } from '../../../src/core/transport/rpc/rpc-error.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 
 const failure = (code: string, message = /./) =>

@@ -1,10 +1,10 @@
 /** Token functions that are slow or fail, and tokens whose claims change, against a node in virtual time. */
 
 import { describe, expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { OdradekClient, type SaslTokenOptions } from '../../../src/client/index.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
-import { TokenUncheckedError } from '../../../src/security/tokens.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
+import { TokenUncheckedError } from '../../../src/core/security/tokens.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';
 
 // Verifying a signature takes real time, in which the virtual clock would run away.

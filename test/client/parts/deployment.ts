@@ -4,21 +4,21 @@
  */
 
 // A module that loads on demand would race virtual time.
-import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/consumer/run/runner.ts';
-import '../../../src/client/queue/engine.ts';
-import '../../../src/client/security.ts';
+import '../../../src/queues/client/admin/queues.ts';
+import '../../../src/core/client/consumer/run/runner.ts';
+import '../../../src/queues/client/engine.ts';
+import '../../../src/core/client/security.ts';
 import '../../../src/schemas/registry/formats/avro/index.ts';
 import '../../../src/schemas/registry/registry.ts';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type ClientOptions, type ClientPorts, OdradekClient } from '../../../src/client/index.ts';
-import { LiveClient } from '../../../src/client/live/live-client.ts';
-import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
+import { LiveClient } from '../../../src/live/client/live-client.ts';
+import { LoopClock, RunningTime } from '../../../src/core/client/running-time.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { serveRegistry } from '../../../src/schemas/registry/serve.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 
 /** A node accepts tokens without TLS only from a loopback address. */
 const APP = '127.0.0.2';

@@ -1,11 +1,11 @@
 /** Where `autoRecover` ends, and the outages of a schema registry. */
 
 import { describe, expect, test } from 'vitest';
-import '../../../src/client/consumer/run/runner.ts';
-import '../../../src/client/security.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import '../../../src/core/client/consumer/run/runner.ts';
+import '../../../src/core/client/security.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type Deserializer, json, OdradekClient } from '../../../src/client/index.ts';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { streams } from '../../../src/streams/index.ts';
 import { setUp } from '../../streams/runtime/support.ts';
 import { simulatedLive } from '../live/simulated-live.ts';

@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
+import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
 import { JobTracker } from '../../../src/queues/jobs/tracker.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';

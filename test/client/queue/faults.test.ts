@@ -1,7 +1,7 @@
 /** Jobs through a restart, a wrong clock and the deletion of a queue, on the simulated cluster. */
 
 import { describe, expect, test, vi } from 'vitest';
-import type { PartitionLeader } from '../../../src/storage/replication/partition-leader.ts';
+import type { PartitionLeader } from '../../../src/core/storage/replication/partition-leader.ts';
 import { range, simulatedQueue } from './simulated-queue.ts';
 
 const DAY = 86_400_000;

@@ -3,7 +3,7 @@
 import assert from 'node:assert';
 import { deserialize, serialize } from 'node:v8';
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type JobStatus, json, OdradekClient, type Serde, text } from '../../../src/client/index.ts';
 import { fromPlain } from '../../../src/values/plain.ts';
 import { simulatedQueue } from './simulated-queue.ts';

@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type FlowChild, type JobState, string, UnrecoverableError } from '../../../src/client/index.ts';
-import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
+import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
 type Sim = Awaited<ReturnType<typeof simulatedQueue>>;

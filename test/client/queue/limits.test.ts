@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import type { WorkerOptions } from '../../../src/client/index.ts';
-import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
-import type { ClaimRequest } from '../../../src/protocol/queues/job-calls.ts';
+import { ClaimClient } from '../../../src/queues/client/claims/claim-client.ts';
+import type { ClaimRequest } from '../../../src/queues/protocol/job-calls.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
 const HOUR_MS = 3_600_000;

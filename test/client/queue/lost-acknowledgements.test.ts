@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type JobHandler, UnrecoverableError } from '../../../src/client/index.ts';
-import { Delivery } from '../../../src/client/share/delivery.ts';
+import { Delivery } from '../../../src/queues/client/share/delivery.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { simulatedQueue } from './simulated-queue.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { Membership } from '../../../src/client/share/membership.ts';
-import type { SessionHost } from '../../../src/client/share/session.ts';
+import { Membership } from '../../../src/queues/client/share/membership.ts';
+import type { SessionHost } from '../../../src/queues/client/share/session.ts';
 import { simulated } from '../support/simulated.ts';
 
 test('a member asks for its assignment when it returns to a cluster that still knows its epoch', async () => {

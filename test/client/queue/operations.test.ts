@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { bytes, UnrecoverableError } from '../../../src/client/index.ts';
-import { json } from '../../../src/client/serde.ts';
-import { loadCompressor, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { json } from '../../../src/core/client/serde.ts';
+import { loadCompressor, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { range, simulatedQueue } from './simulated-queue.ts';
 

@@ -1,10 +1,10 @@
 /** A queue named `jobs` on a simulated cluster, with workers that log what happens to each job. */
 
-import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/admin/queues.ts';
+import '../../../src/queues/client/engine.ts';
 import { expect } from 'vitest';
 import type { JobHandler, QueueOptions, WorkerOptions } from '../../../src/client/index.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { simulated } from '../support/simulated.ts';
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);

@@ -1,7 +1,7 @@
 /** Our workers recover the stalled jobs of BullMQ's workers. */
 
 import { expect, test } from 'vitest';
-import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
+import { ClaimClient } from '../../../src/queues/client/claims/claim-client.ts';
 import { simulatedQueue } from './simulated-queue.ts';
 
 test.each([

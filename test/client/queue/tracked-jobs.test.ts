@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type JobStatus, json, string, UnrecoverableError } from '../../../src/client/index.ts';
-import { KeyLookups } from '../../../src/server/apis/key-lookups.ts';
+import { KeyLookups } from '../../../src/live/handlers/key-lookups.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
 const fail = (message: string) => Promise.reject(new Error(message));

@@ -1,9 +1,9 @@
 /** A consumer of a fake cluster with one topic, `t`. */
 
-import { Consumer } from '../../../src/client/consumer/consumer.ts';
-import type { ConsumerOptions } from '../../../src/client/consumer/options.ts';
-import { string } from '../../../src/client/serde.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
+import type { ConsumerOptions } from '../../../src/core/client/consumer/options.ts';
+import { string } from '../../../src/core/client/serde.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import type { FakeLog } from './fake-log.ts';
 

@@ -4,20 +4,20 @@
  */
 
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { CLUSTER_DEFAULTS, Cluster, type ClusterLimits } from '../../../src/client/cluster/cluster.ts';
-import { NodeDirectory } from '../../../src/client/cluster/node-directory.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
-import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
-import type { CreatePartitionsRequest } from '../../../src/protocol/messages/create-partitions.ts';
-import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
-import type { ListOffsetsRequest } from '../../../src/protocol/messages/list-offsets.ts';
-import type { MetadataRequest, MetadataResponse } from '../../../src/protocol/messages/metadata.ts';
-import type { OffsetCommitRequest } from '../../../src/protocol/messages/offset-commit.ts';
-import type { OffsetFetchRequest } from '../../../src/protocol/messages/offset-fetch.ts';
-import type { OffsetForLeaderEpochRequest } from '../../../src/protocol/messages/offset-for-leader-epoch.ts';
-import type { ProduceRequest, ProduceResponse } from '../../../src/protocol/messages/produce.ts';
+import { CLUSTER_DEFAULTS, Cluster, type ClusterLimits } from '../../../src/core/client/cluster/cluster.ts';
+import { NodeDirectory } from '../../../src/core/client/cluster/node-directory.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { uuidFrom } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import type { ConsumerGroupHeartbeatRequest } from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import type { CreatePartitionsRequest } from '../../../src/core/protocol/messages/create-partitions.ts';
+import type { FetchRequest, FetchResponse } from '../../../src/core/protocol/messages/fetch.ts';
+import type { ListOffsetsRequest } from '../../../src/core/protocol/messages/list-offsets.ts';
+import type { MetadataRequest, MetadataResponse } from '../../../src/core/protocol/messages/metadata.ts';
+import type { OffsetCommitRequest } from '../../../src/core/protocol/messages/offset-commit.ts';
+import type { OffsetFetchRequest } from '../../../src/core/protocol/messages/offset-fetch.ts';
+import type { OffsetForLeaderEpochRequest } from '../../../src/core/protocol/messages/offset-for-leader-epoch.ts';
+import type { ProduceRequest, ProduceResponse } from '../../../src/core/protocol/messages/produce.ts';
 import { FakeCoordinator } from './fake-coordinator.ts';
 import { FakeLink, type Fault } from './fake-link.ts';
 import { FakeLog } from './fake-log.ts';

@@ -3,11 +3,11 @@
  * owner, and advances a member's epoch once the member has released its revoked partitions.
  */
 
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
+} from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 
 interface Member {
   readonly id: string;

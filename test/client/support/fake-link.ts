@@ -1,9 +1,9 @@
 /** A client's link to one node of the fake cluster, with fault injection. */
 
-import type { NodeLink, SendOptions } from '../../../src/client/cluster/rpc.ts';
-import type { Api } from '../../../src/protocol/api.ts';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors/errors.ts';
-import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
+import type { NodeLink, SendOptions } from '../../../src/core/client/cluster/rpc.ts';
+import type { Api } from '../../../src/core/protocol/api.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import type { ProduceRequest } from '../../../src/core/protocol/messages/produce.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /**

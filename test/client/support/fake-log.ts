@@ -2,9 +2,9 @@
  * A partition of the fake cluster: a single log shared by all leaders, and each producer's last five batches.
  */
 
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { lastOffsetOf, stampBatch, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { lastOffsetOf, stampBatch, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 
 interface StoredBatch {
   readonly bytes: Uint8Array;

@@ -3,11 +3,11 @@
 import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { OdradekClient } from '../../../src/client/index.ts';
-import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
-import type { PageState } from '../../../src/platform/ports.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import { LoopClock, RunningTime } from '../../../src/core/client/running-time.ts';
+import type { PageState } from '../../../src/core/platform/ports.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 
 /** The page of a client in a browser. */
 function simulatedPage(machine: { pause(): void; resume(): void }) {

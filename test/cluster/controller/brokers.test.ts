@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { BrokerHeartbeat } from '../../../src/protocol/messages/broker-heartbeat.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { BrokerHeartbeat } from '../../../src/core/protocol/messages/broker-heartbeat.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
 import { Harness } from './support/harness.ts';
 
 describe('registration', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
 const DELAY = 'dead.broker.replacement.ms';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { diagnose } from '../../../src/cluster/controller/brokers/diagnosis.ts';
-import type { HealthReport } from '../../../src/protocol/messages/broker-heartbeat.ts';
+import { diagnose } from '../../../src/core/cluster/controller/brokers/diagnosis.ts';
+import type { HealthReport } from '../../../src/core/protocol/messages/broker-heartbeat.ts';
 import { Harness } from './support/harness.ts';
 
 type Reports = Record<number, Partial<HealthReport>>;

@@ -1,7 +1,7 @@
 /** A replica that stays on a full disk delays a move only while the records or the writes depend on the one that leaves. */
 
 import { expect, test } from 'vitest';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
 import { Harness } from './support/harness.ts';
 import { HEALTHY } from './support/model.ts';
 

@@ -1,7 +1,7 @@
 /** A replica does not leave its rack to relieve a disk, so new nodes rescue a full cluster only in the right racks. */
 
 import { expect, test } from 'vitest';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
 import { MIB, OperatedCluster } from './support/operated-cluster.ts';
 
 async function fullCluster() {

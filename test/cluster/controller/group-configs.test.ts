@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
 const ALL_BROKERS = { resourceType: 4, resourceName: '' };

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { withoutIgnoredCompression } from '../../../src/cluster/metadata/ignored-compression.ts';
-import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { withoutIgnoredCompression } from '../../../src/core/cluster/metadata/ignored-compression.ts';
+import { COMPRESSION } from '../../../src/core/protocol/codecs/compression.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { AlterConfigs } from '../../../src/core/protocol/messages/alter-configs.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
 const TYPE = 'compression.type';

@@ -1,8 +1,8 @@
 /** The operations that the controller runs: scale, remove, drain, rebalance, and the automatic ones. */
 
 import { expect, test } from 'vitest';
-import { isCordoned } from '../../../src/cluster/metadata/broker-configs.ts';
-import { copyRateOf } from '../../../src/server/partitions/assignments.ts';
+import { isCordoned } from '../../../src/core/cluster/metadata/broker-configs.ts';
+import { copyRateOf } from '../../../src/core/server/partitions/assignments.ts';
 import { MIB, OperatedCluster } from './support/operated-cluster.ts';
 
 const DELAY = 'dead.broker.replacement.ms';

@@ -1,7 +1,7 @@
 /** An operation that meets another one, a dead node, or a client that changes its moves. */
 
 import { expect, test } from 'vitest';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
 import { MIB, OperatedCluster } from './support/operated-cluster.ts';
 
 async function clusterOf(racks: string, numPartitions: number, capacities: Record<number, number> = {}) {

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
-import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AlterPartition } from '../../../src/protocol/messages/alter-partition.ts';
-import { ElectLeaders } from '../../../src/protocol/messages/elect-leaders.ts';
+import { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterPartition } from '../../../src/core/protocol/messages/alter-partition.ts';
+import { ElectLeaders } from '../../../src/core/protocol/messages/elect-leaders.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 

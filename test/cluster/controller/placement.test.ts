@@ -4,7 +4,7 @@ import {
   assignReplicas,
   type Load,
   type UsableBroker,
-} from '../../../src/cluster/controller/partitions/placement.ts';
+} from '../../../src/core/cluster/controller/partitions/placement.ts';
 import { Harness } from './support/harness.ts';
 
 const spread = (counts: number[]) => Math.max(...counts) - Math.min(...counts);

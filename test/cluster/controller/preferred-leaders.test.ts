@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { ElectLeaders } from '../../../src/protocol/messages/elect-leaders.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { ElectLeaders } from '../../../src/core/protocol/messages/elect-leaders.ts';
 import { Harness } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 

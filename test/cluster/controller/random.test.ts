@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { runs } from '../../runs.ts';
 import { Model, type Step, WEIGHTS } from './support/model.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE, type ErrorName } from '../../../src/protocol/errors/errors.ts';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
-import { ListPartitionReassignments } from '../../../src/protocol/messages/list-partition-reassignments.ts';
+import { ERROR_CODE, type ErrorName } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
+import { ListPartitionReassignments } from '../../../src/core/protocol/messages/list-partition-reassignments.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 
 type Four = [TestBroker, TestBroker, TestBroker, TestBroker];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { alterScramUsers } from '../../../src/cluster/controller/access/scram-users.ts';
+import { alterScramUsers } from '../../../src/core/cluster/controller/access/scram-users.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 test('more credentials than one metadata change can hold are rejected before any key is derived', () => {

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { UnknownOutcomeError } from '../../../src/cluster/controller/pending-replies.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { AlterPartition } from '../../../src/protocol/messages/alter-partition.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
-import { ListPartitionReassignments } from '../../../src/protocol/messages/list-partition-reassignments.ts';
-import { Vote } from '../../../src/protocol/messages/vote.ts';
+import { UnknownOutcomeError } from '../../../src/core/cluster/controller/pending-replies.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterPartition } from '../../../src/core/protocol/messages/alter-partition.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
+import { ListPartitionReassignments } from '../../../src/core/protocol/messages/list-partition-reassignments.ts';
+import { Vote } from '../../../src/core/protocol/messages/vote.ts';
 import { Harness } from './support/harness.ts';
 
 describe('leadership', () => {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { ALL_BROKERS } from '../../../src/cluster/metadata/broker-configs.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { ALL_BROKERS } from '../../../src/core/cluster/metadata/broker-configs.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterConfigs } from '../../../src/core/protocol/messages/alter-configs.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
 const TOPIC = 2;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { describedConfigsOf } from '../../../src/cluster/metadata/sections/topics.ts';
-import { CONFIG_SOURCE } from '../../../src/cluster/metadata/topic-config.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
-import { CreatePartitions } from '../../../src/protocol/messages/create-partitions.ts';
+import { describedConfigsOf } from '../../../src/core/cluster/metadata/sections/topics.ts';
+import { CONFIG_SOURCE } from '../../../src/core/cluster/metadata/topic-config.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { AlterConfigs } from '../../../src/core/protocol/messages/alter-configs.ts';
+import { CreatePartitions } from '../../../src/core/protocol/messages/create-partitions.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 
 const MIN_ISR = 'min.insync.replicas';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { violatesTopicPolicy } from '../../../src/cluster/controller/topics/topic-policy.ts';
-import { AlterPartitionReassignments } from '../../../src/protocol/messages/alter-partition-reassignments.ts';
+import { violatesTopicPolicy } from '../../../src/core/cluster/controller/topics/topic-policy.ts';
+import { AlterPartitionReassignments } from '../../../src/core/protocol/messages/alter-partition-reassignments.ts';
 import { Harness } from './support/harness.ts';
 
 test('a topic from before the policy can be altered, but not further beyond a limit', async () => {

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AllocateProducerIds, ID_POOL } from '../../../src/protocol/messages/allocate-producer-ids.ts';
-import { CreatePartitions } from '../../../src/protocol/messages/create-partitions.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AllocateProducerIds, ID_POOL } from '../../../src/core/protocol/messages/allocate-producer-ids.ts';
+import { CreatePartitions } from '../../../src/core/protocol/messages/create-partitions.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { Harness } from './support/harness.ts';
 
 async function three(config = {}) {

@@ -5,7 +5,7 @@ import {
   assignRange,
   assignUniform,
   type PartitionCounts,
-} from '../../../src/cluster/coordinator/consumer/assignors.ts';
+} from '../../../src/core/cluster/coordinator/consumer/assignors.ts';
 
 const counts = fc.dictionary(fc.constantFrom('t1', 't2', 't3'), fc.integer({ min: 0, max: 12 }), {
   minKeys: 1,

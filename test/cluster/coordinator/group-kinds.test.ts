@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { GroupKind } from '../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import type { GroupKind } from '../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
 
 const consumer = {
   type: 'Group',

@@ -4,19 +4,19 @@
  * property test can choose their order.
  */
 
-import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
-import { stateOf } from '../../../src/cluster/coordinator/describe.ts';
-import { GROUP_LIMITS, type GroupLimits } from '../../../src/cluster/coordinator/limits.ts';
-import { parseKey, toKeys, toTopics } from '../../../src/cluster/coordinator/partitions.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { GroupCoordinatorCore } from '../../../src/core/cluster/coordinator/core.ts';
+import { stateOf } from '../../../src/core/cluster/coordinator/describe.ts';
+import { GROUP_LIMITS, type GroupLimits } from '../../../src/core/cluster/coordinator/limits.ts';
+import { parseKey, toKeys, toTopics } from '../../../src/core/cluster/coordinator/partitions.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { uuidFromBytes } from '../../../src/core/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
-import type { OffsetCommitRequest } from '../../../src/protocol/messages/offset-commit.ts';
+} from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import type { OffsetCommitRequest } from '../../../src/core/protocol/messages/offset-commit.ts';
 
 const GROUP = 'g';
 const REBALANCE_TIMEOUT_MS = 6_500;

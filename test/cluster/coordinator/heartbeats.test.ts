@@ -1,9 +1,9 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { describeGroup, encodeMember } from '../../../src/cluster/coordinator/describe.ts';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { readAssignment } from '../../../src/protocol/reading/consumer-protocol.ts';
+import { describeGroup, encodeMember } from '../../../src/core/cluster/coordinator/describe.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
+import { readAssignment } from '../../../src/core/protocol/reading/consumer-protocol.ts';
 import { assigned, CLIENT, code, coreWorld, EMPTY, owning, TOPIC } from './support/core-world.ts';
 import { settled } from './support/fakes.ts';
 

@@ -1,9 +1,9 @@
 /** Tests requests from an abandoned connection that arrive after newer requests on another connection. */
 
 import { beforeEach, expect, test } from 'vitest';
-import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { GroupCoordinator } from '../../../src/core/cluster/coordinator/coordinator.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

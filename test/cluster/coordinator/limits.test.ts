@@ -1,19 +1,19 @@
 /** Tests the limits on groups and transactional ids: rejections, evictions, and their logs and metrics. */
 
 import { describe, expect, test, vi } from 'vitest';
-import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
-import type { GroupLimits } from '../../../src/cluster/coordinator/limits.ts';
-import { TransactionCoordinator } from '../../../src/cluster/coordinator/transactions/coordinator.ts';
+import { GroupCoordinator } from '../../../src/core/cluster/coordinator/coordinator.ts';
+import type { GroupLimits } from '../../../src/core/cluster/coordinator/limits.ts';
+import { TransactionCoordinator } from '../../../src/core/cluster/coordinator/transactions/coordinator.ts';
 import {
   TRANSACTION_LIMITS,
   type TransactionLimits,
-} from '../../../src/cluster/coordinator/transactions/limits.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+} from '../../../src/core/cluster/coordinator/transactions/limits.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
 import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 

@@ -1,7 +1,7 @@
 /** Tests partition ownership and movement as members join, leave and restart. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
 import { GroupWorld, type WorldMember } from './group-world.ts';
 
 const { groupSessionTimeoutMs, groupDisconnectGraceMs } = GROUP_LIMITS;

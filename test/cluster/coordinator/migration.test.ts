@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
-import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { GroupCoordinatorCore } from '../../../src/core/cluster/coordinator/core.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import type { JoinGroupResponse } from '../../../src/protocol/messages/join-group.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { writeAssignment, writeSubscription } from '../../../src/protocol/reading/consumer-protocol.ts';
+import type { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import type { JoinGroupResponse } from '../../../src/core/protocol/messages/join-group.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
+import { writeAssignment, writeSubscription } from '../../../src/core/protocol/reading/consumer-protocol.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

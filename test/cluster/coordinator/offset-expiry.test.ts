@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import type { Phase } from '../../../src/cluster/coordinator/classic/classic-group.ts';
-import { decideDeleteOffsets } from '../../../src/cluster/coordinator/deletion.ts';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { expiredOffsets } from '../../../src/cluster/coordinator/offsets.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import type { RecordOf } from '../../../src/cluster/metadata/records.ts';
+import type { Phase } from '../../../src/core/cluster/coordinator/classic/classic-group.ts';
+import { decideDeleteOffsets } from '../../../src/core/cluster/coordinator/deletion.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
+import { expiredOffsets } from '../../../src/core/cluster/coordinator/offsets.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import type { RecordOf } from '../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { STORED_GROUPS } from './support/fakes.ts';
 
 const TOPICS = { read: 'AQEBAQEBAQEBAQEBAQEBAQ', dropped: 'AgICAgICAgICAgICAgICAg' };

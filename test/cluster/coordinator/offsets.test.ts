@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { fetchOffsets } from '../../../src/cluster/coordinator/offsets.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { fetchOffsets } from '../../../src/core/cluster/coordinator/offsets.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { CLIENT, code, coreWorld, TOPIC } from './support/core-world.ts';
 
 const world = coreWorld();

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { GroupCoordinatorCore } from '../../../src/core/cluster/coordinator/core.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { assigned, CLIENT, code, coreWorld, EMPTY, owning } from './support/core-world.ts';
 
 const world = coreWorld();

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it, test } from 'vitest';
-import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
-import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
-import { resolveTopology } from '../../../src/cluster/coordinator/streams/topology.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import { GroupCoordinatorCore } from '../../../src/core/cluster/coordinator/core.ts';
+import { GROUP_LIMITS } from '../../../src/core/cluster/coordinator/limits.ts';
+import { resolveTopology } from '../../../src/core/cluster/coordinator/streams/topology.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
-import type { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { uuidFromBytes } from '../../../src/core/protocol/bytes/uuid.ts';
+import type { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import {
   STREAMS_STATUS,
   type StreamsGroupHeartbeatRequest,
   type Tasks,
   type Topology,
-} from '../../../src/protocol/messages/streams-group-heartbeat.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
+} from '../../../src/core/protocol/messages/streams-group-heartbeat.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { topicRecords } from './support/fakes.ts';
 
 type Subtopology = Topology['subtopologies'][number];

@@ -1,10 +1,10 @@
 /** The coordinators expire nothing before the time is agreed, and outlive the dates that a wrong clock has left. */
 
 import { describe, expect, test } from 'vitest';
-import { GroupCoordinator } from '../../../src/cluster/coordinator/coordinator.ts';
-import { StandbyCoordinator } from '../../../src/cluster/coordinator/standbys/coordinator.ts';
-import { TransactionCoordinator } from '../../../src/cluster/coordinator/transactions/coordinator.ts';
-import { isHolding } from '../../../src/cluster/metadata/sections/standbys.ts';
+import { GroupCoordinator } from '../../../src/core/cluster/coordinator/coordinator.ts';
+import { StandbyCoordinator } from '../../../src/mirrors/coordinator/coordinator.ts';
+import { TransactionCoordinator } from '../../../src/core/cluster/coordinator/transactions/coordinator.ts';
+import { isHolding } from '../../../src/mirrors/metadata/sections/standbys.ts';
 import { AgreedClock, DAY_MS, START_MS, YEAR_MS } from '../../platform/support/agreed-clock.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { changedKeys, persistentMap } from '../../../src/cluster/metadata/persistent-map.ts';
+import { changedKeys, persistentMap } from '../../../src/core/cluster/metadata/persistent-map.ts';
 
 test.each([5, 40, 300])(
   'agrees with a full comparison while a map of up to %i keys grows and shrinks',

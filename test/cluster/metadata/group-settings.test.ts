@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { GROUP_LIMITS, withGroupConfigs } from '../../../src/cluster/coordinator/limits.ts';
-import { groupConfigsConflict, parseStreamsConfig } from '../../../src/cluster/metadata/group-config.ts';
-import { settingsOf } from '../../../src/cluster/metadata/group-settings.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { shareConfigOf } from '../../../src/cluster/metadata/share-config.ts';
+import { GROUP_LIMITS, withGroupConfigs } from '../../../src/core/cluster/coordinator/limits.ts';
+import { groupConfigsConflict, parseStreamsConfig } from '../../../src/core/cluster/metadata/group-config.ts';
+import { settingsOf } from '../../../src/core/cluster/metadata/group-settings.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { shareConfigOf } from '../../../src/queues/metadata/share-config.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { topicRecords } from '../coordinator/support/fakes.ts';
 

@@ -1,24 +1,24 @@
 import { describe, expect, test } from 'vitest';
-import { deltaOf } from '../../../src/cluster/metadata/delta.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord, RecordOf } from '../../../src/cluster/metadata/records.ts';
-import { Entry } from '../../../src/cluster/metadata/section.ts';
-import { topics } from '../../../src/cluster/metadata/sections/topics.ts';
+import { deltaOf } from '../../../src/core/cluster/metadata/delta.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord, RecordOf } from '../../../src/core/cluster/metadata/records.ts';
+import { Entry } from '../../../src/core/cluster/metadata/section.ts';
+import { topics } from '../../../src/core/cluster/metadata/sections/topics.ts';
 import {
   decodeSnapshot,
   decodeSnapshotRecords,
   encodeSnapshot,
   snapshotLevel,
-} from '../../../src/cluster/metadata/snapshot.ts';
+} from '../../../src/core/cluster/metadata/snapshot.ts';
 import {
   TOPIC_CONFIGS,
   topicConfigOf,
   topicConfigProblem,
-} from '../../../src/cluster/metadata/topic-config.ts';
+} from '../../../src/core/cluster/metadata/topic-config.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
-import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { topicNameProblem } from '../../../src/protocol/topics/topic-name.ts';
+import { uuidFrom } from '../../../src/core/protocol/bytes/uuid.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
+import { topicNameProblem } from '../../../src/core/protocol/topics/topic-name.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
 const partition = (topicId: string, n: number): MetadataRecord => ({

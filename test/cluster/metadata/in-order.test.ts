@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { inStableOrder } from '../../../src/cluster/metadata/in-order.ts';
-import { persistentMap } from '../../../src/cluster/metadata/persistent-map.ts';
+import { inStableOrder } from '../../../src/core/cluster/metadata/in-order.ts';
+import { persistentMap } from '../../../src/core/cluster/metadata/persistent-map.ts';
 
 test.each([3, 2_000])(
   'equal maps with %i sets of colliding keys have the same order, regardless of insertion order',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { Leadership } from '../../../src/cluster/metadata/leadership.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { Heartbeat } from '../../../src/protocol/messages/heartbeat.ts';
+import { Leadership } from '../../../src/core/cluster/metadata/leadership.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { Heartbeat } from '../../../src/core/protocol/messages/heartbeat.ts';
 import { FakeTime } from '../coordinator/support/fakes.ts';
 
 interface Term {

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { offsetsTopicIn } from '../../../src/cluster/metadata/offsets-topic.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { offsetsPartitionOf } from '../../../src/cluster/metadata/sections/groups.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { offsetsTopicIn } from '../../../src/core/cluster/metadata/offsets-topic.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { offsetsPartitionOf } from '../../../src/core/cluster/metadata/sections/groups.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
+import { uuidFrom } from '../../../src/core/protocol/bytes/uuid.ts';
 
 const TOPIC = uuidFrom(new Uint8Array(16).fill(1));
 

@@ -9,7 +9,7 @@ import {
   RANGE_STATE,
   type ShareProgress,
   type ShareRange,
-} from '../../../src/cluster/metadata/share-ranges.ts';
+} from '../../../src/queues/metadata/share-ranges.ts';
 
 const END = 40;
 const UNTOUCHED = '0 0 0';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decideBootstrap, type PeerResponse } from '../../../src/cluster/raft/bootstrap.ts';
+import { decideBootstrap, type PeerResponse } from '../../../src/core/cluster/raft/bootstrap.ts';
 
 const self = { id: 1, directoryId: 'd1' };
 const blank = (id: number): [number, PeerResponse] => [id, { directoryId: `d${id}`, cluster: undefined }];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DEFAULT_RAFT_LIMITS } from '../../../src/cluster/raft/types.ts';
+import { DEFAULT_RAFT_LIMITS } from '../../../src/core/cluster/raft/types.ts';
 import { electionsStarted, followersOf, leaderOf, settled } from './support/steps.ts';
 
 describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {

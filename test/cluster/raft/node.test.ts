@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { EndQuorumEpoch } from '../../../src/protocol/messages/end-quorum-epoch.ts';
-import { Vote } from '../../../src/protocol/messages/vote.ts';
+import { EndQuorumEpoch } from '../../../src/core/protocol/messages/end-quorum-epoch.ts';
+import { Vote } from '../../../src/core/protocol/messages/vote.ts';
 import { NodeCluster } from './support/node-cluster.ts';
 
 const text = (line: string) => new TextEncoder().encode(line);

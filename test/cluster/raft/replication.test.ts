@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { LogView } from '../../../src/cluster/raft/log-view.ts';
-import { DEFAULT_RAFT_LIMITS } from '../../../src/cluster/raft/types.ts';
+import { LogView } from '../../../src/core/cluster/raft/log-view.ts';
+import { DEFAULT_RAFT_LIMITS } from '../../../src/core/cluster/raft/types.ts';
 import {
   append,
   entry,

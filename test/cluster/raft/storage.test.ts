@@ -1,18 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { snapshotName } from '../../../src/cluster/raft/snapshot-file.ts';
+import { snapshotName } from '../../../src/core/cluster/raft/snapshot-file.ts';
 import {
   DEFAULT_STORAGE_LIMITS,
   RaftStorage,
   type RaftStorageLimits,
-} from '../../../src/cluster/raft/storage.ts';
-import type { Entry, HardState, PersistEffect } from '../../../src/cluster/raft/types.ts';
-import { decodeFrame, encodeFrame } from '../../../src/cluster/raft/wal-format.ts';
-import { walName } from '../../../src/cluster/raft/wal-recovery.ts';
-import type { Logger } from '../../../src/platform/ports.ts';
-import { DiskError } from '../../../src/platform/ports.ts';
-import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+} from '../../../src/core/cluster/raft/storage.ts';
+import type { Entry, HardState, PersistEffect } from '../../../src/core/cluster/raft/types.ts';
+import { decodeFrame, encodeFrame } from '../../../src/core/cluster/raft/wal-format.ts';
+import { walName } from '../../../src/core/cluster/raft/wal-recovery.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
+import { DiskError } from '../../../src/core/platform/ports.ts';
+import { crc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
 import { MemoryDisk } from './support/memory-disk.ts';
 
 const DIR = 'data/raft';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeFrame, encodeFrame, isTornFrame } from '../../../src/cluster/raft/wal-format.ts';
+import { decodeFrame, encodeFrame, isTornFrame } from '../../../src/core/cluster/raft/wal-format.ts';
 import {
   ALIGNMENTS,
   flips,

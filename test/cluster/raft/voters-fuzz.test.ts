@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ReplicaKey, VoterSet } from '../../../src/cluster/raft/types.ts';
-import { isSame, keyOf } from '../../../src/cluster/raft/types.ts';
+import type { ReplicaKey, VoterSet } from '../../../src/core/cluster/raft/types.ts';
+import { isSame, keyOf } from '../../../src/core/cluster/raft/types.ts';
 import { runs } from '../../runs.ts';
 import { QuorumSim, type SimReplica } from './support/quorum-sim.ts';
 

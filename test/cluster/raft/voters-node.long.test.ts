@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { NodeCluster } from './support/node-cluster.ts';
 
 const NODES = 5;

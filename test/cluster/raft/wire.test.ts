@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { SnapshotRequest } from '../../../src/cluster/raft/types.ts';
-import { requestFromWire, toWire } from '../../../src/cluster/raft/wire.ts';
-import { InstallSnapshot } from '../../../src/protocol/messages/install-snapshot.ts';
+import type { SnapshotRequest } from '../../../src/core/cluster/raft/types.ts';
+import { requestFromWire, toWire } from '../../../src/core/cluster/raft/wire.ts';
+import { InstallSnapshot } from '../../../src/core/protocol/messages/install-snapshot.ts';
 
 const VOTER = { id: 1, directoryId: 'AQEBAQEBAQEBAQEBAQEBAQ' };
 const known = { voters: [VOTER], vacant: [] };

@@ -1,7 +1,7 @@
 /** The topic policy. Kafka has no built-in one, so these tests run only against Odradek. */
 import { type Admin, type ITopicConfig, Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Logger } from '../../../src/platform/ports.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { KafkaTools } from '../kafka-tools.ts';
 import { IS_KAFKA, START_TIMEOUT_MS } from './brokers.ts';

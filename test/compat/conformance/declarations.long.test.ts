@@ -3,33 +3,33 @@
  * tool never converges if it reads anything that it did not declare. Brokers apply changes asynchronously, so reads poll.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { OPERATION, PATTERN, PERMISSION } from '../../../src/protocol/access/access.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AlterClientQuotas } from '../../../src/protocol/messages/alter-client-quotas.ts';
-import { AlterConfigs } from '../../../src/protocol/messages/alter-configs.ts';
-import { AlterReplicaLogDirs } from '../../../src/protocol/messages/alter-replica-log-dirs.ts';
-import { AlterUserScramCredentials } from '../../../src/protocol/messages/alter-user-scram-credentials.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
+import { OPERATION, PATTERN, PERMISSION } from '../../../src/core/protocol/access/access.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AlterClientQuotas } from '../../../src/core/protocol/messages/alter-client-quotas.ts';
+import { AlterConfigs } from '../../../src/core/protocol/messages/alter-configs.ts';
+import { AlterReplicaLogDirs } from '../../../src/core/protocol/messages/alter-replica-log-dirs.ts';
+import { AlterUserScramCredentials } from '../../../src/core/protocol/messages/alter-user-scram-credentials.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { CreateAcls } from '../../../src/core/protocol/messages/create-acls.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
 import {
   CreateDelegationToken,
   DescribeDelegationToken,
   ExpireDelegationToken,
   RenewDelegationToken,
-} from '../../../src/protocol/messages/delegation-tokens.ts';
-import { DeleteAcls } from '../../../src/protocol/messages/delete-acls.ts';
-import { DescribeAcls } from '../../../src/protocol/messages/describe-acls.ts';
-import { DescribeClientQuotas } from '../../../src/protocol/messages/describe-client-quotas.ts';
-import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
-import { DescribeGroups } from '../../../src/protocol/messages/describe-groups.ts';
-import { DescribeLogDirs } from '../../../src/protocol/messages/describe-log-dirs.ts';
-import { DescribeUserScramCredentials } from '../../../src/protocol/messages/describe-user-scram-credentials.ts';
-import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
-import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
-import { OffsetCommit } from '../../../src/protocol/messages/offset-commit.ts';
+} from '../../../src/core/protocol/messages/delegation-tokens.ts';
+import { DeleteAcls } from '../../../src/core/protocol/messages/delete-acls.ts';
+import { DescribeAcls } from '../../../src/core/protocol/messages/describe-acls.ts';
+import { DescribeClientQuotas } from '../../../src/core/protocol/messages/describe-client-quotas.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { DescribeGroups } from '../../../src/core/protocol/messages/describe-groups.ts';
+import { DescribeLogDirs } from '../../../src/core/protocol/messages/describe-log-dirs.ts';
+import { DescribeUserScramCredentials } from '../../../src/core/protocol/messages/describe-user-scram-credentials.ts';
+import { FindCoordinator } from '../../../src/core/protocol/messages/find-coordinator.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
+import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
+import { OffsetCommit } from '../../../src/core/protocol/messages/offset-commit.ts';
 import { KafkaPeer } from '../../server/support/kafka-peer.ts';
 import { type Brokers, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
 

@@ -1,9 +1,9 @@
 /** A topic's `compression.type`, timestamps in nanoseconds, and log levels at run time. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { ListConfigResources } from '../../../src/protocol/messages/list-config-resources.ts';
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/protocol/records/record-batch.ts';
+import { COMPRESSION } from '../../../src/core/protocol/codecs/compression.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { ListConfigResources } from '../../../src/core/protocol/messages/list-config-resources.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
 import { fetchOf } from '../../server/support/kafka-listener.ts';
 import { KafkaPeer } from '../../server/support/kafka-peer.ts';
 import { pythonWith } from '../client-packages.ts';

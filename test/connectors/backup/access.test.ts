@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { listBackupIds } from '../../../src/connectors/backup/catalog.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { cancelRestore, planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
-import { ReadBackupRecords } from '../../../src/protocol/messages/backups.ts';
-import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
+import { listBackupIds } from '../../../src/backups/runner/catalog.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { cancelRestore, planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/core/protocol/access/access.ts';
+import { ReadBackupRecords } from '../../../src/backups/protocol/messages/backups.ts';
+import { CreateAcls } from '../../../src/core/protocol/messages/create-acls.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { owner, security } from '../../server/support/owner.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';

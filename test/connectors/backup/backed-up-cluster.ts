@@ -2,9 +2,9 @@ import { committedRecords } from '../../../chaos/checker/backup-contents.ts';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { type CreateOptions, createBackup } from '../../../src/connectors/backup/create.ts';
-import type { Manifest, PartitionBackup } from '../../../src/connectors/backup/manifest.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import { type CreateOptions, createBackup } from '../../../src/backups/runner/create.ts';
+import type { Manifest, PartitionBackup } from '../../../src/backups/runner/manifest.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 
 export const numbered = (from: number, to: number): string[] =>

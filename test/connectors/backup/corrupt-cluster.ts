@@ -1,4 +1,4 @@
-import { acceptRecordLoss } from '../../../src/client/admin/record-loss.ts';
+import { acceptRecordLoss } from '../../../src/core/client/admin/record-loss.ts';
 import { string } from '../../../src/client/index.ts';
 import type { start } from './backed-up-cluster.ts';
 

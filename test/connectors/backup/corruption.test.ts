@@ -1,6 +1,6 @@
 /** Corruption in the cluster costs only the corrupt range. */
 import { expect, test } from 'vitest';
-import { gapsOf } from '../../../src/connectors/backup/manifest.ts';
+import { gapsOf } from '../../../src/backups/runner/manifest.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';
 import { acceptLoss, consume, corruptValue, evictTail, segmentFiles, UNCACHED } from './corrupt-cluster.ts';
 

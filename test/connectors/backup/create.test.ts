@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { listBackupIds, readImage, readManifest } from '../../../src/connectors/backup/catalog.ts';
-import { listBackups, verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
-import { ObjectStoreError } from '../../../src/storage/object-store/object-store.ts';
+import { listBackupIds, readImage, readManifest } from '../../../src/backups/runner/catalog.ts';
+import { listBackups, verifyBackup } from '../../../src/backups/runner/inspect.ts';
+import { makeDirectory } from '../../../src/core/storage/log/files/file-helpers.ts';
+import { ObjectStoreError } from '../../../src/core/storage/object-store/object-store.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';
 
 test('a backup has the records and the metadata, and the next one adds only what is new', async () => {

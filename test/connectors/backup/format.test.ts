@@ -10,10 +10,10 @@ import {
   newBackupId,
   readImage,
   readManifest,
-} from '../../../src/connectors/backup/catalog.ts';
-import { listBackups, verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import { decodeManifest, encodeDocument, objectsOf } from '../../../src/connectors/backup/manifest.ts';
-import { openObjectStore } from '../../../src/storage/object-store/open.ts';
+} from '../../../src/backups/runner/catalog.ts';
+import { listBackups, verifyBackup } from '../../../src/backups/runner/inspect.ts';
+import { decodeManifest, encodeDocument, objectsOf } from '../../../src/backups/runner/manifest.ts';
+import { openObjectStore } from '../../../src/core/storage/object-store/open.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 import { partitionIn } from './backed-up-cluster.ts';
 

@@ -1,14 +1,14 @@
 import { expect, test, vi } from 'vitest';
 import { tableOf } from '../../../chaos/checker/backup-contents.ts';
-import { listBackupIds } from '../../../src/connectors/backup/catalog.ts';
-import { bytesOf, segmentsOf } from '../../../src/connectors/backup/manifest.ts';
+import { listBackupIds } from '../../../src/backups/runner/catalog.ts';
+import { bytesOf, segmentsOf } from '../../../src/backups/runner/manifest.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/admin/queues.ts';
+import '../../../src/queues/client/engine.ts';
 import { string, UnrecoverableError } from '../../../src/client/index.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
-import { AlterShareGroupOffsets } from '../../../src/protocol/messages/alter-share-group-offsets.ts';
-import { BeginBackup, EndBackup } from '../../../src/protocol/messages/backups.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
+import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
+import { BeginBackup, EndBackup } from '../../../src/backups/protocol/messages/backups.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';
 
 const QUICK = { limits: { retentionCheckMs: 1000, compactionCheckMs: 1000 } };

@@ -7,10 +7,10 @@ import {
   listBackupIds,
   listData,
   newBackupId,
-} from '../../../src/connectors/backup/catalog.ts';
-import { verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import { encodeDocument, objectsOf } from '../../../src/connectors/backup/manifest.ts';
-import { pruneBackups } from '../../../src/connectors/backup/prune.ts';
+} from '../../../src/backups/runner/catalog.ts';
+import { verifyBackup } from '../../../src/backups/runner/inspect.ts';
+import { encodeDocument, objectsOf } from '../../../src/backups/runner/manifest.ts';
+import { pruneBackups } from '../../../src/backups/runner/prune.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 import { numbered, start } from './backed-up-cluster.ts';
 

@@ -9,12 +9,12 @@ import {
   readManifest,
   SPARES,
   spareName,
-} from '../../../src/connectors/backup/catalog.ts';
-import { listBackups, verifyBackup } from '../../../src/connectors/backup/inspect.ts';
-import type { Manifest } from '../../../src/connectors/backup/manifest.ts';
-import { pruneBackups } from '../../../src/connectors/backup/prune.ts';
-import { ArchivedObjectError, ObjectStoreError } from '../../../src/storage/object-store/object-store.ts';
-import { retryingStore } from '../../../src/storage/object-store/retrying-store.ts';
+} from '../../../src/backups/runner/catalog.ts';
+import { listBackups, verifyBackup } from '../../../src/backups/runner/inspect.ts';
+import type { Manifest } from '../../../src/backups/runner/manifest.ts';
+import { pruneBackups } from '../../../src/backups/runner/prune.ts';
+import { ArchivedObjectError, ObjectStoreError } from '../../../src/core/storage/object-store/object-store.ts';
+import { retryingStore } from '../../../src/core/storage/object-store/retrying-store.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 import { copyOf, startFrom } from '../../storage/tiering/data-copies.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';

@@ -7,19 +7,19 @@ import {
   gapChunk,
   slicesOf,
   withMarker,
-} from '../../../src/connectors/mirror/batches.ts';
-import { mirroredProducerId } from '../../../src/protocol/records/producer-id-ranges.ts';
+} from '../../../src/mirrors/runner/batches.ts';
+import { mirroredProducerId } from '../../../src/core/protocol/records/producer-id-ranges.ts';
 import {
   FIELD,
   lastOffsetOf,
   RecordBatchError,
   stampBatch,
   stampProducer,
-} from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { RecordCursor } from '../../../src/protocol/records/record-cursor.ts';
-import { readMarker } from '../../../src/protocol/records/transaction-marker.ts';
-import { RESTORE_OFFSETS_MAX } from '../../../src/protocol/recovery/offset-gaps.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../../src/core/protocol/records/record-cursor.ts';
+import { readMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
+import { RESTORE_OFFSETS_MAX } from '../../../src/core/protocol/recovery/offset-gaps.ts';
 
 function batchAt(offset: number, count: number, transactional = false, epoch = 0): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1024, transactional });

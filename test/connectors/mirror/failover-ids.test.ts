@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { firstOffsetOf } from '../../../src/cluster/metadata/sections/topics.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { firstOffsetOf } from '../../../src/core/cluster/metadata/sections/topics.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { loadFormat } from '../../../src/schemas/registry/formats/index.ts';
 import { register } from '../../../src/schemas/registry/registering.ts';

@@ -1,10 +1,10 @@
 /** HTTP clients are not redirected, and continue on the promoted cluster with their keys and cursors. */
 import { expect, onTestFinished, test } from 'vitest';
-import { runMirror } from '../../../src/connectors/mirror/mirror.ts';
-import { promote } from '../../../src/connectors/mirror/promote.ts';
-import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
-import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
+import { runMirror } from '../../../src/mirrors/runner/mirror.ts';
+import { promote } from '../../../src/mirrors/runner/promote.ts';
+import { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
+import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
+import { describeHeldCut } from '../../../src/mirrors/runner/standby/held-cut.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { http, originOf } from '../../server/http/support.ts';
 

@@ -2,11 +2,11 @@
 
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { MirrorMachine } from '../../../chaos/workloads/mirrors/machine.ts';
-import { type PromoteOptions, promote } from '../../../src/connectors/mirror/promote.ts';
-import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
-import { type ReverseOptions, reverse } from '../../../src/connectors/mirror/reverse.ts';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
-import { verify } from '../../../src/connectors/mirror/verify.ts';
+import { type PromoteOptions, promote } from '../../../src/mirrors/runner/promote.ts';
+import type { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
+import { type ReverseOptions, reverse } from '../../../src/mirrors/runner/reverse.ts';
+import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
+import { verify } from '../../../src/mirrors/runner/verify.ts';
 import type { sceneOf } from './support.ts';
 
 export type Scene = ReturnType<typeof sceneOf>;

@@ -1,15 +1,15 @@
 /** A former primary accepts nothing that belongs to the new one, and sends new clients there. */
 import { describe, expect, it } from 'vitest';
 import { OdradekClient } from '../../../src/client/index.ts';
-import { redirectOf } from '../../../src/cluster/metadata/sections/freezes.ts';
-import { runMirror } from '../../../src/connectors/mirror/mirror.ts';
-import { promote } from '../../../src/connectors/mirror/promote.ts';
-import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
-import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { MirrorHeartbeat, MirrorTopics, NO_LEASE } from '../../../src/protocol/messages/mirror.ts';
-import { RecoverTopic, TakeStandbyCut } from '../../../src/protocol/messages/standby.ts';
+import { redirectOf } from '../../../src/core/cluster/metadata/sections/freezes.ts';
+import { runMirror } from '../../../src/mirrors/runner/mirror.ts';
+import { promote } from '../../../src/mirrors/runner/promote.ts';
+import { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
+import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
+import { describeHeldCut } from '../../../src/mirrors/runner/standby/held-cut.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
+import { MirrorHeartbeat, MirrorTopics, NO_LEASE } from '../../../src/mirrors/protocol/messages/mirror.ts';
+import { RecoverTopic, TakeStandbyCut } from '../../../src/mirrors/protocol/messages/standby.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { http, originOf } from '../../server/http/support.ts';
 import { linkOf, type Scene, valuesIn } from './links.ts';

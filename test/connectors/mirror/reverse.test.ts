@@ -1,7 +1,7 @@
 /** The reversal of a link, after which the former primary is the standby. */
 
 import { describe, expect, test } from 'vitest';
-import { reverse, whyNotContinued } from '../../../src/connectors/mirror/reverse.ts';
+import { reverse, whyNotContinued } from '../../../src/mirrors/runner/reverse.ts';
 import { linkOf, type Scene, type Side, savedIn, valuesIn, withInterruptions } from './links.ts';
 import { between } from './support.ts';
 

@@ -2,8 +2,8 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import { registryUrl } from '../../../src/cli/schema-values.ts';
-import { RemoteRegistry } from '../../../src/connectors/mirror/remote-registry.ts';
-import { importSchemas, readRegistry } from '../../../src/connectors/mirror/schema-import.ts';
+import { RemoteRegistry } from '../../../src/mirrors/runner/remote-registry.ts';
+import { importSchemas, readRegistry } from '../../../src/mirrors/runner/schema-import.ts';
 import { SchemaRegistry } from '../../../src/schemas/serdes/registry-client.ts';
 import { PORTABLE_TIME } from '../../../src/schemas/serdes/registry-session.ts';
 import { startCluster } from '../../../src/testing/index.ts';

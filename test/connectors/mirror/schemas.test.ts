@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { compareSchemas } from '../../../src/connectors/mirror/schemas.ts';
+import { compareSchemas } from '../../../src/mirrors/runner/schemas.ts';
 
 const conflicts = (source: string, target: string) => {
   const versionOf = (schema: string) => [{ subject: 'orders-value', version: 1, id: 1, schema }];

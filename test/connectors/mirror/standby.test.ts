@@ -2,19 +2,19 @@
 
 import { describe, expect, test } from 'vitest';
 import { json } from '../../../src/client/index.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
-import { sendToCopy } from '../../../src/connectors/mirror/partition-copy.ts';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
+import { sendToCopy } from '../../../src/mirrors/runner/partition-copy.ts';
+import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
 import {
   describeHeldCut,
   isCommittedIn,
   positionIn,
   sealStandby,
-} from '../../../src/connectors/mirror/standby/held-cut.ts';
+} from '../../../src/mirrors/runner/standby/held-cut.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../../src/protocol/messages/standby.ts';
-import { lastEndMs } from '../../../src/security/credentials.ts';
+import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../../src/mirrors/protocol/messages/standby.ts';
+import { lastEndMs } from '../../../src/core/security/credentials.ts';
 import { count as counted, streams } from '../../../src/streams/index.ts';
 import { between, type sceneOf } from './support.ts';
 

@@ -5,14 +5,14 @@ import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { MirrorMachine } from '../../../chaos/workloads/mirrors/machine.ts';
 import { string } from '../../../src/client/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
-import '../../../src/client/admin/queues/queues.ts';
-import '../../../src/client/consumer/run/runner.ts';
-import '../../../src/client/queue/engine.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import type { MirrorOptions } from '../../../src/connectors/mirror/mirror.ts';
-import { type PromoteOptions, promote } from '../../../src/connectors/mirror/promote.ts';
-import { verify } from '../../../src/connectors/mirror/verify.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import '../../../src/queues/client/admin/queues.ts';
+import '../../../src/core/client/consumer/run/runner.ts';
+import '../../../src/queues/client/engine.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import type { MirrorOptions } from '../../../src/mirrors/runner/mirror.ts';
+import { type PromoteOptions, promote } from '../../../src/mirrors/runner/promote.ts';
+import { verify } from '../../../src/mirrors/runner/verify.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 
 function startSide(world: SimWorld, name: string, nodes: number, config?: Partial<NodeConfigInput>) {
   const cluster = new SimCluster(

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CONFIG_SOURCE } from '../../../src/cluster/metadata/topic-config.ts';
-import { configsOf, isSelectedTopic, matches } from '../../../src/connectors/mirror/topics.ts';
+import { CONFIG_SOURCE } from '../../../src/core/cluster/metadata/topic-config.ts';
+import { configsOf, isSelectedTopic, matches } from '../../../src/mirrors/runner/topics.ts';
 
 const LONG_MAX = '9223372036854775807';
 

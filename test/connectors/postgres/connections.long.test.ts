@@ -8,7 +8,7 @@ import { fatalOf } from '../../../src/connectors/sources/failures.ts';
 import { checkSource } from '../../../src/connectors/sources/index.ts';
 import { Connection } from '../../../src/connectors/sources/postgres/connection.ts';
 import { ReplicationStream } from '../../../src/connectors/sources/postgres/replication.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
 import { PATIENCE } from '../../patience.ts';
 import { failure, PLAIN, useServers } from '../sources/support.ts';

@@ -2,7 +2,7 @@
 
 import { createRequire } from 'node:module';
 import { describe, expect, test, vi } from 'vitest';
-import { PEER_RANGES } from '../../../src/platform/process/peers.ts';
+import { PEER_RANGES } from '../../../src/core/platform/process/peers.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { PLAIN, useServers } from '../sources/support.ts';
 import { openSink, openSource } from './support.ts';

@@ -1,7 +1,7 @@
 /** No connection resolves a name that another role controls, and the user's own objects keep their search path. */
 import pg from 'pg';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { checkSource, removeSource, resyncSource } from '../../../src/connectors/sources/index.ts';

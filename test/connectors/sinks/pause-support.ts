@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { listConnectors } from '../../../src/connectors/runtime/list/list.ts';
 import { type SinkConfig, sink } from '../../../src/connectors/sinks/index.ts';

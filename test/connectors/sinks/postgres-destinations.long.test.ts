@@ -1,12 +1,12 @@
 /** A sink whose table or positions are gone, or whose table is ahead of a restored topic, copies again or stops. */
 
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';

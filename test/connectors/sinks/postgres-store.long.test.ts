@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { faultOf } from '../../../src/connectors/postgres/sql-states.ts';
 import { parseArray } from '../../../src/connectors/sinks/postgres/containers.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';

@@ -1,7 +1,7 @@
 /** What the source knows about commits and snapshots reaches a streams application. PostgreSQL is the judge. */
 
 import { beforeAll, expect, test } from 'vitest';
-import { progressTopicOf, TIME_HEADER } from '../../../src/protocol/reading/progress.ts';
+import { progressTopicOf, TIME_HEADER } from '../../../src/core/protocol/reading/progress.ts';
 import { count, type StreamsApp, streams, tumbling } from '../../../src/streams/index.ts';
 import { type Fixture, PLAIN, readTopic, useServers } from './support.ts';
 

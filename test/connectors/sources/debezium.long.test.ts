@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { parseExact } from '../../../src/client/exact-json.ts';
+import { parseExact } from '../../../src/core/client/exact-json.ts';
 import { hasJava } from '../../compat/kafka-jars.ts';
 import { startEngine } from '../../counterparts/debezium-engine.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, vi } from 'vitest';
-import { browserClock } from '../../../src/platform/browser.ts';
+import { browserClock } from '../../../src/core/platform/browser.ts';
 
 interface Warnings {
   /** Returns the warnings since the last call, with their fields. */

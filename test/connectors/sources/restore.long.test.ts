@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { replaySource, resyncSource, type SourceConfig } from '../../../src/connectors/sources/index.ts';
-import { TIME_HEADER } from '../../../src/protocol/reading/progress.ts';
+import { TIME_HEADER } from '../../../src/core/protocol/reading/progress.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { odradek, start } from '../../matrix/events/commands.ts';

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { fileKeys } from '../../../src/connectors/sinks/files/settings.ts';
 import { FileStore } from '../../../src/connectors/sinks/files/store.ts';
 import { preview, type SinkConfig, sink } from '../../../src/connectors/sinks/index.ts';

@@ -13,9 +13,9 @@ import { lsnOf } from '../../../src/connectors/sources/postgres/pgoutput.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import type { Position, TableState } from '../../../src/connectors/sources/state.ts';
 import { StateStore } from '../../../src/connectors/sources/state-store.ts';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import type { Logger } from '../../../src/platform/ports.ts';
-import { nodeClock } from '../../../src/platform/time/clock.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
+import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { type ClusterOptions, startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { Postgres } from '../../counterparts/postgres.ts';
 

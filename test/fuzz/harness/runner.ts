@@ -1,5 +1,5 @@
 /** Runs the cases of one fuzzer, compares the cost of each step with its bounds, and prints what it finds. */
-import { lastFailedAssertion } from '../../../src/platform/assert.ts';
+import { lastFailedAssertion } from '../../../src/core/platform/assert.ts';
 import { cpuMs, MEASURES, measured, slowness } from './cost.ts';
 import { Draw } from './draw.ts';
 import type { Case, Fuzzer } from './fuzzer.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { connect } from 'node:net';
 import { WebSocket } from 'ws';
-import type { Logger } from '../../../src/platform/ports.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { times } from './draw.ts';
 

@@ -2,7 +2,7 @@
  * Draws request bodies from the JSON Schemas of the OpenAPI document: long and repeated lists, and a few members with
  * extreme values. Everything else is plausible, so that a request gets past the first checks of its handler.
  */
-import { SCHEMAS } from '../../../src/server/http/openapi-components.ts';
+import { SCHEMAS } from '../../../src/http/openapi-components.ts';
 import { type Draw, LONG_STRINGS, times } from '../harness/draw.ts';
 import { SHAPES } from '../registry/schemas.ts';
 

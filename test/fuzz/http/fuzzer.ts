@@ -1,7 +1,7 @@
 /** Sends expensive requests to every operation of the HTTP API, in every media type that its OpenAPI document lists. */
-import { JSON_TYPE, LINES_TYPES } from '../../../src/server/http/body.ts';
-import { EVENTS_TYPE } from '../../../src/server/http/events.ts';
-import { openApiDocument } from '../../../src/server/http/openapi.ts';
+import { JSON_TYPE, LINES_TYPES } from '../../../src/http/body.ts';
+import { EVENTS_TYPE } from '../../../src/http/events.ts';
+import { openApiDocument } from '../../../src/http/openapi.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import { type Draw, LONG_STRINGS, times } from '../harness/draw.ts';
 import type { Fuzzer, Kind, Step } from '../harness/fuzzer.ts';

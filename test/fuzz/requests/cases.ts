@@ -2,11 +2,11 @@
  * Draws expensive requests from the declarations of the APIs: long strings, long and repeated lists, and lists that
  * are long at several depths. Everything else is plausible, so that a request gets past the first checks of its handler.
  */
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { encodeRequest } from '../../../src/protocol/encoding/codec.ts';
-import { encodeKafkaRequest } from '../../../src/protocol/encoding/kafka-codec.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { encodeRequest } from '../../../src/core/protocol/encoding/codec.ts';
+import { encodeKafkaRequest } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
 import { type Draw, LONG_STRINGS } from '../harness/draw.ts';
 import { EXISTING } from '../harness/target.ts';
 

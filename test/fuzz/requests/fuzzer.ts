@@ -1,9 +1,9 @@
 /** Sends expensive requests to every API, over Kafka's protocol and over WebSocket. */
 
-import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import { RAFT_APIS } from '../../../src/core/cluster/raft/wire.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import type { Fuzzer, Kind } from '../harness/fuzzer.ts';

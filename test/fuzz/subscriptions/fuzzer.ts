@@ -2,15 +2,15 @@
  * Takes subscriptions through their life: they replay a log, get records as these arrive, run out of credit, get more, and
  * close. Each step may cost what its requests and the records that its subscriptions may read allow.
  */
-import type { Api } from '../../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { COMPRESSION, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
+import type { Api } from '../../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { COMPRESSION, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
 import {
   decodeResponseBody,
   decodeResponseHeader,
   encodeRequest,
-} from '../../../src/protocol/encoding/codec.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+} from '../../../src/core/protocol/encoding/codec.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import {
   FROM,
   GrantCredit,
@@ -19,8 +19,8 @@ import {
   Subscribe,
   type SubscribeRequest,
   Unsubscribe,
-} from '../../../src/protocol/messages/subscribe.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+} from '../../../src/core/protocol/messages/subscribe.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import { type Draw, times } from '../harness/draw.ts';
 import type { Fuzzer, Kind, Step } from '../harness/fuzzer.ts';

@@ -1,8 +1,8 @@
 /** Every operation against jobs of every origin. A row runs on one queue that has a job from each. */
 import type { Job, JobType } from 'bullmq';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
-import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
+import { PlainJobs } from '../../../src/queues/client/admin/plain-jobs.ts';
+import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
 import { fill, ORIGINS, type Scene, type State, sceneOn, soon, type Value } from './origins.ts';
 import { HOUR_MS, useCluster } from './support.ts';
 

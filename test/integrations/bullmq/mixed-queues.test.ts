@@ -1,9 +1,9 @@
 /** The cases in which an operation on a mixed queue could miss a job or a limit, or reach a job that it must leave. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { PlainJobs } from '../../../src/client/admin/queues/plain-jobs.ts';
+import { PlainJobs } from '../../../src/queues/client/admin/plain-jobs.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
-import { LetterRetries } from '../../../src/client/queue/dead-letters/letter-retries.ts';
-import { StatusTopic } from '../../../src/client/queue/tracking/status-topic.ts';
+import { LetterRetries } from '../../../src/queues/client/dead-letters/letter-retries.ts';
+import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { fill, type Scene, sceneOn, soon } from './origins.ts';
 import { bullMqOn, HOUR_MS, useCluster } from './support.ts';

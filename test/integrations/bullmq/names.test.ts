@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { displayQueueName, parseQueueName } from '../../../src/client/queue/bullmq/bullmq-names.ts';
+import { displayQueueName, parseQueueName } from '../../../src/queues/client/bullmq/bullmq-names.ts';
 import { queueNameOf } from '../../../src/integrations/bullmq/index.ts';
 import { qualifiedNameOf, queueOf } from '../../../src/integrations/bullmq/names.ts';
 

@@ -5,12 +5,12 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { expect, onTestFinished, vi } from 'vitest';
 import yargs from 'yargs';
 import { odradekCommandLine } from '../../../src/cli/command-line.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
 import { parseMessage } from '../../../src/connectors/outbox/message.ts';
 import { OutboxQueue } from '../../../src/connectors/sources/outbox-queue.ts';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
-import { DELAY_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
+import { DELAY_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import { gate, HOUR_MS, OPTIONS } from './support.ts';
 

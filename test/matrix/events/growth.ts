@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished, vi } from 'vitest';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import { PATIENCE } from '../../patience.ts';
 import { addNodes } from '../../testing/added-nodes.ts';

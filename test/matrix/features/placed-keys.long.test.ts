@@ -1,6 +1,6 @@
 /** With `key.partitioner=murmur2`, a lookup reads only the partition of its key, and the cluster keeps the key there. */
 import { expect } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { lookupsWith } from '../lookups.ts';
 import { testRow } from '../row.ts';
 import type { Site } from '../site.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { javascriptDigests } from '../../../src/platform/crypto/sha256.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
+import { javascriptDigests } from '../../../src/core/platform/crypto/sha256.ts';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { BlockingReads } from '../../../src/platform/disk/blocking-reads.ts';
+import { BlockingReads } from '../../../src/core/platform/disk/blocking-reads.ts';
 
 const HIT_MS = 0.002;
 /** The time between two reads. */

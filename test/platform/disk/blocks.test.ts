@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { holesIn } from '../../../src/platform/disk/blocks.ts';
+import { holesIn } from '../../../src/core/platform/disk/blocks.ts';
 
 test('a hole is a sector of zeros, or its part at the start or the end of the bytes', () => {
   const bytes = new Uint8Array(2048).fill(7).fill(0, 500, 900);

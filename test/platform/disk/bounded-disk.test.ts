@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { boundedDisk } from '../../../src/platform/disk/bounded-disk.ts';
-import type { Disk } from '../../../src/platform/ports.ts';
+import { boundedDisk } from '../../../src/core/platform/disk/bounded-disk.ts';
+import type { Disk } from '../../../src/core/platform/ports.ts';
 
 test('limits in-flight calls, queues the rest in order, and frees a slot on failure', async () => {
   const begun: string[] = [];

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { openCacheFiles } from '../../../src/platform/disk/cache-files.ts';
+import { openCacheFiles } from '../../../src/core/platform/disk/cache-files.ts';
 
 /** As on virtiofs, where the preferred I/O size is 256 times the size of a block. */
 const VIRTIOFS = vi.hoisted(() => ({ type: 0, blocks: 100, bavail: 10, bsize: 1_048_576, frsize: 4096 }));

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
-import { BLOCK_BYTES, isPadding } from '../../../src/platform/disk/blocks.ts';
-import { hasSafeDirectWrites } from '../../../src/platform/disk/direct-appends.ts';
-import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { BLOCK_BYTES, isPadding } from '../../../src/core/platform/disk/blocks.ts';
+import { hasSafeDirectWrites } from '../../../src/core/platform/disk/direct-appends.ts';
+import { nodeDisk } from '../../../src/core/platform/disk/node-disk.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
 afterAll(() => rm(directory, { recursive: true }));

@@ -3,9 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { platform, release, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { isPadding } from '../../../src/platform/disk/blocks.ts';
-import { hasSafeDirectWrites } from '../../../src/platform/disk/direct-appends.ts';
-import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { isPadding } from '../../../src/core/platform/disk/blocks.ts';
+import { hasSafeDirectWrites } from '../../../src/core/platform/disk/direct-appends.ts';
+import { nodeDisk } from '../../../src/core/platform/disk/node-disk.ts';
 
 const system = vi.hoisted(() => ({ refuses: 'nothing', directWrites: 0 }));
 const invalid = () => Object.assign(new Error('invalid argument'), { code: 'EINVAL' });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { lockDirectory } from '../../../src/platform/disk/directory-lock.ts';
+import { lockDirectory } from '../../../src/core/platform/disk/directory-lock.ts';
 
 const canUnshare = spawnSync('unshare', ['-rn', 'true']).status === 0;
 
@@ -15,7 +15,7 @@ async function lockedElsewhere(dir: string): Promise<ChildProcess> {
     await lockDirectory('${dir}');
     console.log('locked');
     setInterval(() => {}, 1000);`;
-  const stdin = { contents, resolveDir: resolve(import.meta.dirname, '../../../src/platform') };
+  const stdin = { contents, resolveDir: resolve(import.meta.dirname, '../../../src/core/platform') };
   const [script] = buildSync({
     stdin,
     bundle: true,

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
-import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
-import { nodeStartDisk } from '../../../src/platform/disk/start-disk.ts';
-import { type Disk, DiskError } from '../../../src/platform/ports.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
+import { nodeDisk } from '../../../src/core/platform/disk/node-disk.ts';
+import { nodeStartDisk } from '../../../src/core/platform/disk/start-disk.ts';
+import { type Disk, DiskError } from '../../../src/core/platform/ports.ts';
 
 const PATHS = ['/a', '/b', '/f', '/f/a', '/f/b', '/f/g', '/f/g/a'];
 const path = fc.constantFrom(...PATHS);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
 
 const NAMES = ['a', 'b'];
 const name = fc.constantFrom(...NAMES);

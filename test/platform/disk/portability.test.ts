@@ -3,13 +3,13 @@ import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { blockingDisk } from '../../../src/platform/disk/blocking-disk.ts';
-import { lockDirectory } from '../../../src/platform/disk/directory-lock.ts';
-import { spaceFrom } from '../../../src/platform/disk/disk-space.ts';
-import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
-import { DiskError } from '../../../src/platform/ports.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
-import { DirectoryStore } from '../../../src/storage/object-store/directory-store.ts';
+import { blockingDisk } from '../../../src/core/platform/disk/blocking-disk.ts';
+import { lockDirectory } from '../../../src/core/platform/disk/directory-lock.ts';
+import { spaceFrom } from '../../../src/core/platform/disk/disk-space.ts';
+import { nodeDisk } from '../../../src/core/platform/disk/node-disk.ts';
+import { DiskError } from '../../../src/core/platform/ports.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
+import { DirectoryStore } from '../../../src/core/storage/object-store/directory-store.ts';
 
 function temporaryDirectory(): string {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-disk-'));

@@ -2,8 +2,8 @@ import { link, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { trackCall } from '../../../src/platform/disk/disk-calls.ts';
-import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { trackCall } from '../../../src/core/platform/disk/disk-calls.ts';
+import { nodeDisk } from '../../../src/core/platform/disk/node-disk.ts';
 import { PATIENCE } from '../../patience.ts';
 
 const MEBIBYTE = 2 ** 20;

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
-import { WindowsDisk } from '../../../src/platform/disk/windows-disk.ts';
-import { type Disk, DiskError, type DiskFile, type OpenOptions } from '../../../src/platform/ports.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
+import { WindowsDisk } from '../../../src/core/platform/disk/windows-disk.ts';
+import { type Disk, DiskError, type DiskFile, type OpenOptions } from '../../../src/core/platform/ports.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 
 /** Stricter than Windows: it rejects every rename and removal that affects an open file. */
 class StrictDisk extends MemoryDisk {

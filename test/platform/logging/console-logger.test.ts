@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { consoleLogger } from '../../../src/platform/logging/console-logger.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { consoleLogger } from '../../../src/core/platform/logging/console-logger.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 
 test("a warning prints a broker's error without a stack trace, and an application's error with one", () => {
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});

@@ -3,8 +3,8 @@ import { closeSync, constants, existsSync, mkdtempSync, openSync, readSync, rmSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LogOutput } from '../../../src/platform/logging/log-output.ts';
-import { createLogger } from '../../../src/platform/logging/logger.ts';
+import { LogOutput } from '../../../src/core/platform/logging/log-output.ts';
+import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import { runScript } from '../support/run-script.ts';
 
 let dir = '';
@@ -17,7 +17,7 @@ beforeEach(() => {
 afterEach(() => rmSync(dir, { recursive: true }));
 
 const LOG_TWICE = `
-  import { createLogger, prettyStream } from './src/platform/logging/logger.ts';
+  import { createLogger, prettyStream } from './src/core/platform/logging/logger.ts';
   for (const stream of [undefined, await prettyStream()]) {
     const logger = createLogger({ level: 'info', ...(stream && { stream }) });
     for (let i = 0; i < 3; i++) {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { logText, withLogTexts } from '../../../src/platform/logging/log-text.ts';
+import { logText, withLogTexts } from '../../../src/core/platform/logging/log-text.ts';
 
 test.each([
   ['\u0001', 20],

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { PartitionLogAggregator } from '../../../src/platform/logging/partition-log-aggregator.ts';
-import type { Logger } from '../../../src/platform/ports.ts';
+import { PartitionLogAggregator } from '../../../src/core/platform/logging/partition-log-aggregator.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
 
 test("an event on many partitions is logged once, with the first partition's fields and the count", () => {
   const lines: unknown[] = [];

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import type { Metric } from '../../../src/platform/ports.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
+import type { Metric } from '../../../src/core/platform/ports.ts';
 
 const clock = { monotonicMs: () => 0 };
 const SIZE: Metric = { name: 'size', type: 'gauge', labels: ['topic', 'partition'], help: 'Bytes' };

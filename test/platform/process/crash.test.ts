@@ -16,8 +16,8 @@ afterEach(() => rmSync(dir, { recursive: true }));
 const endWhileDiskHangs = (end: string) =>
   runScript(`
     import { open } from 'node:fs/promises';
-    import { exitImmediately, exitProcess } from './src/platform/process/crash.ts';
-    import { trackCall } from './src/platform/disk/disk-calls.ts';
+    import { exitImmediately, exitProcess } from './src/core/platform/process/crash.ts';
+    import { trackCall } from './src/core/platform/disk/disk-calls.ts';
     process.on('SIGTERM', () => {});
     void trackCall('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
     await ${end};`);
@@ -35,8 +35,8 @@ test('a graceful shutdown with a hung disk exits with the crash status and print
 
 test('a slow disk does not change the exit status', () => {
   const { status } = runScript(`
-    import { exitProcess } from './src/platform/process/crash.ts';
-    import { trackCall } from './src/platform/disk/disk-calls.ts';
+    import { exitProcess } from './src/core/platform/process/crash.ts';
+    import { trackCall } from './src/core/platform/disk/disk-calls.ts';
     void trackCall('a file', new Promise((resolve) => setTimeout(resolve, 50)));
     await exitProcess(1);`);
   expect(status).toBe(1);
@@ -44,7 +44,7 @@ test('a slow disk does not change the exit status', () => {
 
 test('an uncaught exception is a crash, even if stderr is not read', () => {
   const { status, stderr } = runScript(`
-    import { crashOnUncaught } from './src/platform/process/crash.ts';
+    import { crashOnUncaught } from './src/core/platform/process/crash.ts';
     crashOnUncaught();
     process.stderr.emit('error', new Error('EPIPE'));
     setTimeout(() => { throw new Error('planted'); });

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { nodeMemory } from '../../../src/platform/process/memory.ts';
+import { nodeMemory } from '../../../src/core/platform/process/memory.ts';
 
 const GIB = 2 ** 30;
 const NO_V1_LIMIT = '9223372036854771712';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../src/platform/ports.ts';
+import type { Clock } from '../../../src/core/platform/ports.ts';
 
 export const DAY_MS = 86_400_000;
 export const YEAR_MS = 365 * DAY_MS;

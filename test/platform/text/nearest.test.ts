@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nearest } from '../../../src/platform/text/nearest.ts';
+import { nearest } from '../../../src/core/platform/text/nearest.ts';
 
 test('returns the word with the smallest edit distance, if it is close', () => {
   const known = ['port', 'host', 'logLevel', 'limits.connectionsMax'];

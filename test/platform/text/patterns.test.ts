@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
-import { compilePattern, expandedSize } from '../../../src/platform/text/patterns.ts';
+import { compilePattern, expandedSize } from '../../../src/core/platform/text/patterns.ts';
 
 const whole = (pattern: string) => compilePattern(pattern, { match: 'whole' });
 

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { nodeClock } from '../../../src/platform/time/clock.ts';
-import { Deadlines } from '../../../src/platform/time/deadlines.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
+import { nodeClock } from '../../../src/core/platform/time/clock.ts';
+import { Deadlines } from '../../../src/core/platform/time/deadlines.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 
 function start() {
   const world = new SimWorld({ seed: 1 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseDuration } from '../../../src/platform/time/duration.ts';
+import { parseDuration } from '../../../src/core/platform/time/duration.ts';
 
 test.each([
   ['PT1H', 3_600_000],

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
-import { InvariantError } from '../../../src/platform/assert.ts';
-import { atMost, backoffMs, retry, sleep } from '../../../src/platform/time/retry.ts';
+import { InvariantError } from '../../../src/core/platform/assert.ts';
+import { atMost, backoffMs, retry, sleep } from '../../../src/core/platform/time/retry.ts';
 import { FakeTime } from '../../cluster/coordinator/support/fakes.ts';
 
 test('sleep resolves after the delay, and leaves no listener on its signal', async () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Timer } from '../../../src/platform/ports.ts';
-import { SharedTimers } from '../../../src/platform/time/shared-timers.ts';
+import type { Timer } from '../../../src/core/platform/ports.ts';
+import { SharedTimers } from '../../../src/core/platform/time/shared-timers.ts';
 
 /** Exact virtual time, which counts the underlying timers. */
 function start() {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { TokenBucket } from '../../../src/platform/time/token-bucket.ts';
+import { TokenBucket } from '../../../src/core/platform/time/token-bucket.ts';
 
 describe('a token bucket', () => {
   test('allows a one-second burst, then returns the time to wait', () => {

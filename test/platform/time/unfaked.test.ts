@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { unfaked } from '../../../src/platform/time/unfaked.ts';
+import { unfaked } from '../../../src/core/platform/time/unfaked.ts';
 
 afterEach(() => {
   vi.useRealTimers();

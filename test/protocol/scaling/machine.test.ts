@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { ClusterState } from '../../../src/protocol/scaling/cluster-state.ts';
-import { keyOf, MOVES_MAX, nextStep } from '../../../src/protocol/scaling/machine.ts';
-import { goalOf } from '../../../src/protocol/scaling/operation.ts';
-import { startOperation } from '../../../src/protocol/scaling/requests.ts';
+import type { ClusterState } from '../../../src/core/protocol/scaling/cluster-state.ts';
+import { keyOf, MOVES_MAX, nextStep } from '../../../src/core/protocol/scaling/machine.ts';
+import { goalOf } from '../../../src/core/protocol/scaling/operation.ts';
+import { startOperation } from '../../../src/core/protocol/scaling/requests.ts';
 
 test.each([
   [{ kind: 'rebalance' }, [2500, 2500, 2500, 2500]],

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { ClusterState } from '../../../src/protocol/scaling/cluster-state.ts';
-import type { Host, PlacedPartition } from '../../../src/protocol/scaling/layout.ts';
-import { afterMoves, changeFactor, rebalance } from '../../../src/protocol/scaling/plan.ts';
+import type { ClusterState } from '../../../src/core/protocol/scaling/cluster-state.ts';
+import type { Host, PlacedPartition } from '../../../src/core/protocol/scaling/layout.ts';
+import { afterMoves, changeFactor, rebalance } from '../../../src/core/protocol/scaling/plan.ts';
 import {
   type ClusterPlan,
   planRemoval,
   planScale,
   topicsWithoutSpare,
-} from '../../../src/protocol/scaling/target.ts';
+} from '../../../src/core/protocol/scaling/target.ts';
 
 const MIB = 2 ** 20;
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
-import { uuidFromBytes } from '../../../src/protocol/bytes/uuid.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
+import { uuidFromBytes } from '../../../src/core/protocol/bytes/uuid.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
 
 const ELEMENTS_MAX = 3;
 

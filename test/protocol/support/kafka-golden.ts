@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
-import { defaultOf } from '../../../src/protocol/encoding/schema-value.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
+import { defaultOf } from '../../../src/core/protocol/encoding/schema-value.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
 import { kafkaView } from './kafka-view.ts';
 
 /** A message encoded by kafka-clients, without the size prefix, and its decoded value. */

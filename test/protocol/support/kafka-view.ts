@@ -1,5 +1,5 @@
-import { defaultOf } from '../../../src/protocol/encoding/schema-value.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
+import { defaultOf } from '../../../src/core/protocol/encoding/schema-value.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
 import { join } from './arbitrary.ts';
 
 /**

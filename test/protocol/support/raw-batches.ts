@@ -1,13 +1,13 @@
 /** Builds batches with a valid header and CRC around arbitrary record bytes. */
 
-import { writeInt16, writeInt32 } from '../../../src/protocol/bytes/bytes.ts';
-import { varintBytes, writeVarint } from '../../../src/protocol/bytes/varint.ts';
+import { writeInt16, writeInt32 } from '../../../src/core/protocol/bytes/bytes.ts';
+import { varintBytes, writeVarint } from '../../../src/core/protocol/bytes/varint.ts';
 import {
   FIELD,
   RECORD_BATCH_HEADER_BYTES,
   stampProducer,
-} from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 
 export function varints(...values: number[]): Buffer {
   const bytes = Buffer.alloc(values.reduce((sum, value) => sum + varintBytes(value), 0));

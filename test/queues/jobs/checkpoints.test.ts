@@ -1,13 +1,13 @@
 /** What a start, a failover and a handover read, and what happens without a valid checkpoint. */
 
 import { expect, test, vi } from 'vitest';
-import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { DEFAULT_DECODE_LIMITS } from '../../../src/protocol/records/record-decoder.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { DEFAULT_DECODE_LIMITS } from '../../../src/core/protocol/records/record-decoder.ts';
 import { StatusReplica } from '../../../src/queues/jobs/store/status-replica.ts';
 import { TRACKED_ROWS } from '../../../src/queues/jobs/store/tracked-rows.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
-import { PAGE_BYTES } from '../../../src/storage/trees/page.ts';
+import { PAGE_BYTES } from '../../../src/queues/trees/page.ts';
 import { never, simulatedQueue } from '../../client/queue/simulated-queue.ts';
 import { claimableQueue, idsOf, storeOf } from './support.ts';
 

@@ -5,7 +5,7 @@ import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommandInput,
-} from '../../../src/protocol/messages/update-jobs.ts';
+} from '../../../src/queues/protocol/messages/update-jobs.ts';
 import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, TableWorld } from './table-world.ts';
 

@@ -2,8 +2,8 @@
 
 import { expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { TransactionalWriter } from '../../../src/queues/scheduler/transactional-writer.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 

@@ -1,7 +1,7 @@
 /** The owner recognizes a retried request by its age, however many other requests have passed. */
 
 import { expect, test } from 'vitest';
-import { JOB_COMMAND, JOB_VERDICT } from '../../../src/protocol/messages/update-jobs.ts';
+import { JOB_COMMAND, JOB_VERDICT } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 import { storeOf } from './support.ts';
 import { CONTENT, TableWorld } from './table-world.ts';

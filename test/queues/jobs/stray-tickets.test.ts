@@ -1,7 +1,7 @@
 /** Tickets that a failure has left behind stop counting as jobs, without a worker and without an erasure deadline. */
 
 import { expect, test, vi } from 'vitest';
-import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
+import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';
 import { Placements } from '../../../src/queues/jobs/placements.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';

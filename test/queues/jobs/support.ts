@@ -1,8 +1,8 @@
 /** Queues of claimable jobs on a simulated node, beside the queue `jobs` of `simulatedQueue`. */
 
 import { onTestFinished } from 'vitest';
-import { ClaimClient } from '../../../src/client/queue/claims/claim-client.ts';
-import type { NewJob } from '../../../src/protocol/queues/job-calls.ts';
+import { ClaimClient } from '../../../src/queues/client/claims/claim-client.ts';
+import type { NewJob } from '../../../src/queues/protocol/job-calls.ts';
 import type { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };

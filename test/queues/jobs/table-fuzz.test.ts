@@ -3,15 +3,15 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
-import { JOB_STATES } from '../../../src/protocol/messages/list-jobs.ts';
+import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
 import {
   HELD_JOBS,
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommandInput,
-} from '../../../src/protocol/messages/update-jobs.ts';
-import { textBytes } from '../../../src/protocol/queues/job-tracking.ts';
+} from '../../../src/queues/protocol/messages/update-jobs.ts';
+import { textBytes } from '../../../src/queues/protocol/job-tracking.ts';
 import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { assertTicket } from '../../../src/queues/jobs/ticket-state.ts';
 import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';

@@ -1,17 +1,17 @@
 /** A `JobTable` with the least that surrounds it: its log, a relay, and the topics that hold its tickets. */
 
 import { expect } from 'vitest';
-import { readUtf8 } from '../../../src/protocol/bytes/utf8.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { JOB_STATES } from '../../../src/protocol/messages/list-jobs.ts';
-import type { JobCommandInput, JobResult } from '../../../src/protocol/messages/update-jobs.ts';
+import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
+import type { JobCommandInput, JobResult } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import {
   CONTENT_KEY_PREFIX,
   commandRecord,
   decodeCommand,
   type Tracking,
   trackingText,
-} from '../../../src/protocol/queues/job-tracking.ts';
+} from '../../../src/queues/protocol/job-tracking.ts';
 import { checkCommand } from '../../../src/queues/jobs/command-checks.ts';
 import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';

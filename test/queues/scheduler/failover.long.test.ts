@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DELAY_HEADER as H } from '../../../src/protocol/queues/delay-headers.ts';
+import { DELAY_HEADER as H } from '../../../src/queues/protocol/delay-headers.ts';
 import { all, DELAYED, simulated } from './support.ts';
 
 test(

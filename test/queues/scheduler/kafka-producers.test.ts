@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { CompressionTypes, Kafka, logLevel, type Message, Partitioners, type Producer } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { DELAY_HEADER as H } from '../../../src/protocol/queues/delay-headers.ts';
+import { DELAY_HEADER as H } from '../../../src/queues/protocol/delay-headers.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 
 let cluster: TestCluster;

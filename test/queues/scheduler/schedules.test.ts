@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { DELAY_HEADER } from '../../../src/protocol/queues/delay-headers.ts';
+import { DELAY_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
 import { all, DELAYED, simulated } from './support.ts';
 
 const HOUR = 3_600_000;

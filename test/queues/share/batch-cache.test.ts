@@ -1,12 +1,12 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import type { Timers } from '../../../src/platform/ports.ts';
-import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
-import { RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
+import type { Timers } from '../../../src/core/platform/ports.ts';
+import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { javascriptCodecs } from '../../../src/core/protocol/codecs/javascript.ts';
+import { RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
 import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
-import { withRecords } from '../../../src/server/apis/compression/batch-rewrite.ts';
-import type { ReplicaLog } from '../../../src/storage/replication/types.ts';
+import { withRecords } from '../../../src/core/server/apis/compression/batch-rewrite.ts';
+import type { ReplicaLog } from '../../../src/core/storage/replication/types.ts';
 import { batch } from '../../server/support/kafka-listener.ts';
 
 test('a new leader loads the codec of the batches that it reads', async () => {

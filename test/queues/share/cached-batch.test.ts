@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readBatchHeader, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { readBatchHeader, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 import { CachedBatch } from '../../../src/queues/share/cached-batch.ts';
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseShareConfig } from '../../../src/cluster/metadata/group-config.ts';
-import { hasValidBits } from '../../../src/cluster/metadata/packed-ranges.ts';
+import { parseShareConfig } from '../../../src/core/cluster/metadata/group-config.ts';
+import { hasValidBits } from '../../../src/queues/metadata/packed-ranges.ts';
 import {
   advance,
   areAscending,
@@ -13,8 +13,8 @@ import {
   type OffsetRange,
   type ShareProgress,
   within,
-} from '../../../src/cluster/metadata/share-ranges.ts';
-import { ACKNOWLEDGE_TYPE } from '../../../src/protocol/messages/share-acknowledge.ts';
+} from '../../../src/queues/metadata/share-ranges.ts';
+import { ACKNOWLEDGE_TYPE } from '../../../src/queues/protocol/messages/share-acknowledge.ts';
 import { UNLIMITED } from '../../../src/queues/share/fairness/key-ledger.ts';
 import { KeyTurns } from '../../../src/queues/share/fairness/key-turns.ts';
 import { byOffset, NO_KEY, sizeOf } from '../../../src/queues/share/range-list.ts';

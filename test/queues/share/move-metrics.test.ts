@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import type { Logger } from '../../../src/platform/ports.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('moves out of a compressed batch and records near retention appear in /metrics', async () => {

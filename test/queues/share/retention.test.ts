@@ -1,7 +1,7 @@
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/engine.ts';
 import { expect, test, vi } from 'vitest';
-import { QueueContext } from '../../../src/client/queue/context.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import { QueueContext } from '../../../src/queues/client/context.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { never, range } from '../../client/queue/simulated-queue.ts';
 import { simulated } from '../../client/support/simulated.ts';
 

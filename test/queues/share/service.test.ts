@@ -3,18 +3,18 @@
 import '../../../src/client/admin/operations.ts';
 import { expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
-import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { EndTxn } from '../../../src/core/protocol/messages/end-txn.ts';
+import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ShareAcknowledge,
   type ShareAcknowledgeRequest,
-} from '../../../src/protocol/messages/share-acknowledge.ts';
-import { ShareFetch, type ShareFetchRequest } from '../../../src/protocol/messages/share-fetch.ts';
-import { ShareGroupHeartbeat } from '../../../src/protocol/messages/share-group-heartbeat.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
-import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
+} from '../../../src/queues/protocol/messages/share-acknowledge.ts';
+import { ShareFetch, type ShareFetchRequest } from '../../../src/queues/protocol/messages/share-fetch.ts';
+import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { simulated } from '../../client/support/simulated.ts';
 
 async function setUp(

@@ -1,6 +1,6 @@
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/engine.ts';
 import { expect, test, vi } from 'vitest';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
 import { range, tieredTopic } from '../../storage/tiering/tiered-topic.ts';
 
 /** Returns a queue whose six jobs are only in the store. */

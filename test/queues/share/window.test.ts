@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { parseShareConfig } from '../../../src/cluster/metadata/group-config.ts';
+import { parseShareConfig } from '../../../src/core/cluster/metadata/group-config.ts';
 import {
   advance,
   areAscending,
   isFinished,
   type OffsetRange,
   type ShareRange,
-} from '../../../src/cluster/metadata/share-ranges.ts';
-import { ACKNOWLEDGE_TYPE } from '../../../src/protocol/messages/share-acknowledge.ts';
+} from '../../../src/queues/metadata/share-ranges.ts';
+import { ACKNOWLEDGE_TYPE } from '../../../src/queues/protocol/messages/share-acknowledge.ts';
 import { type Holder, NO_KEY, sizeOf } from '../../../src/queues/share/range-list.ts';
 import { type RecordSource, select } from '../../../src/queues/share/selection.ts';
 import { isIsolated, ShareWindow, STORE_LEASE_AFTER_MS } from '../../../src/queues/share/window.ts';

@@ -53,7 +53,7 @@ function defaultsIn(file: ts.SourceFile): string[] {
 }
 
 export function defaultLines(dir: string): string[] {
-  const editions = readFileSync(join(dir, 'src/platform/editions.ts'), 'utf8');
+  const editions = readFileSync(join(dir, 'src/core/platform/editions.ts'), 'utf8');
   const ofEdition = defaultsIn(ts.createSourceFile('file.ts', editions, ts.ScriptTarget.Latest, true));
   return LIBRARY.flatMap((part) =>
     readdirSync(join(dir, 'src', part), { recursive: true, encoding: 'utf8' })

@@ -1,7 +1,7 @@
 /** Compares the report of the application with the records that it was meant to send. */
 
 import { expect } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import type { Content, Outcome, Position, Reading, Report, TopicReport } from './application.ts';
 import type { Schema } from './formats/format.ts';

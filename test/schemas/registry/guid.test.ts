@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { guidToBytes } from '../../../src/protocol/bytes/uuid.ts';
+import { guidToBytes } from '../../../src/core/protocol/bytes/uuid.ts';
 import { guidOf } from '../../../src/schemas/registry/guid.ts';
 import { readRecord, registeredSchema } from '../../../src/schemas/registry/records.ts';
 

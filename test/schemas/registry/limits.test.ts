@@ -1,8 +1,8 @@
 /** Input that is malformed, too large or too expensive gets a 4xx response in Confluent's form. */
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { COMPRESSION } from '../../../src/protocol/codecs/compression.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+import { COMPRESSION } from '../../../src/core/protocol/codecs/compression.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { Cache } from '../../../src/schemas/serdes/cache.ts';
 import { jsonSchema, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

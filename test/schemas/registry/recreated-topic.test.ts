@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { SchemasTopic } from '../../../src/schemas/registry/schemas-topic.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 

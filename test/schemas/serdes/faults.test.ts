@@ -2,9 +2,9 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
-import { forClient } from '../../../src/client/serde.ts';
+import { forClient } from '../../../src/core/client/serde.ts';
 import { anySchema, avro, type RegistryOptions, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 

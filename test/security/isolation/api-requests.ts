@@ -1,12 +1,12 @@
 /** Builds requests for any API from its declaration, aimed at records that exist. */
 
 import * as fc from 'fast-check';
-import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { FROM } from '../../../src/protocol/messages/subscribe.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
+import { RAFT_APIS } from '../../../src/core/cluster/raft/wire.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { FROM } from '../../../src/core/protocol/messages/subscribe.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
 import type { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { anyValue } from '../../protocol/support/arbitrary.ts';

@@ -3,19 +3,19 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { finished } from 'node:stream/promises';
 import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import { expect } from 'vitest';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import type { CompressionName } from '../../../src/protocol/codecs/compression.ts';
-import { decodeResponseHeader } from '../../../src/protocol/encoding/codec.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import type { CompressionName } from '../../../src/core/protocol/codecs/compression.ts';
+import { decodeResponseHeader } from '../../../src/core/protocol/encoding/codec.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import {
   GrantCredit,
   PUSH_CORRELATION_ID,
   Subscribe,
   Unsubscribe,
-} from '../../../src/protocol/messages/subscribe.ts';
-import { EVENTS_TYPE } from '../../../src/server/http/events.ts';
-import { PARAMETERS } from '../../../src/server/http/openapi-components.ts';
-import type { Operation } from '../../../src/server/http/operations.ts';
+} from '../../../src/core/protocol/messages/subscribe.ts';
+import { EVENTS_TYPE } from '../../../src/http/events.ts';
+import { PARAMETERS } from '../../../src/http/openapi-components.ts';
+import type { Operation } from '../../../src/http/operations.ts';
 import { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { bodyOf, plausible, type Schema } from '../../fuzz/http/bodies.ts';

@@ -1,10 +1,10 @@
-import { decompress } from '../../../src/protocol/codecs/decompression.ts';
+import { decompress } from '../../../src/core/protocol/codecs/decompression.ts';
 import {
   compressionOf,
   FIELD,
   RECORD_BATCH_HEADER_BYTES,
   RECORD_BATCH_MAGIC,
-} from '../../../src/protocol/records/record-batch.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
 
 const BATCH_LENGTH_AT = 8;
 const BATCH_LENGTH_END = 12;

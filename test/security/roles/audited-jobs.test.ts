@@ -1,7 +1,7 @@
 /** Changes to the jobs of others that look like adding or working. */
 
 import { expect, test } from 'vitest';
-import { JOB_COMMAND, UpdateJobs } from '../../../src/protocol/messages/update-jobs.ts';
+import { JOB_COMMAND, UpdateJobs } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { HOUR_MS } from '../../integrations/bullmq/support.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { withRoles } from './support.ts';

@@ -5,16 +5,16 @@
 
 import { beforeAll, expect, test } from 'vitest';
 import { entriesOf, type Grant, type RoleName, storedGrantOf } from '../../../src/client/admin/roles.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
-import { apiActionOf } from '../../../src/protocol/access/actions.ts';
-import { ERROR_CODE, type KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { QueryJobs, RunJobCalls } from '../../../src/protocol/messages/job-calls.ts';
-import { JOB_COMMAND, UpdateJobs } from '../../../src/protocol/messages/update-jobs.ts';
-import { JOB_CHANGES, JOB_QUERIES } from '../../../src/protocol/queues/job-calls.ts';
-import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
-import { OPERATIONS } from '../../../src/server/http/operations.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/core/protocol/access/access.ts';
+import { apiActionOf } from '../../../src/core/protocol/access/actions.ts';
+import { ERROR_CODE, type KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { QueryJobs, RunJobCalls } from '../../../src/queues/protocol/messages/job-calls.ts';
+import { JOB_COMMAND, UpdateJobs } from '../../../src/queues/protocol/messages/update-jobs.ts';
+import { JOB_CHANGES, JOB_QUERIES } from '../../../src/queues/protocol/job-calls.ts';
+import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
+import { OPERATIONS } from '../../../src/http/operations.ts';
 import { CLIENT, OPEN_ACCESS, resetWorld, world } from '../../server/apis/support/fake-broker.ts';
 import { isDenied, NAME } from '../../server/apis/support/sample-requests.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';

@@ -2,10 +2,10 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import { grantRole, revokeRole } from '../../../src/client/admin/role-changes.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { aclKey } from '../../../src/cluster/metadata/sections/acls.ts';
-import { credentialKey } from '../../../src/cluster/metadata/sections/scram-credentials.ts';
-import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { aclKey } from '../../../src/core/cluster/metadata/sections/acls.ts';
+import { credentialKey } from '../../../src/core/cluster/metadata/sections/scram-credentials.ts';
+import { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
 import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import {
   CLUSTER_NAME,
@@ -13,18 +13,18 @@ import {
   PATTERN,
   PERMISSION,
   RESOURCE,
-} from '../../../src/protocol/access/access.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { DescribeUserScramCredentials } from '../../../src/protocol/messages/describe-user-scram-credentials.ts';
-import { MirrorHeartbeat, MirrorTopics, PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
+} from '../../../src/core/protocol/access/access.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { DescribeUserScramCredentials } from '../../../src/core/protocol/messages/describe-user-scram-credentials.ts';
+import { MirrorHeartbeat, MirrorTopics, PromoteMirror } from '../../../src/mirrors/protocol/messages/mirror.ts';
 import {
   type CutItem,
   DescribeHeldCut,
   SealStandby,
   StoreStandbyCut,
-} from '../../../src/protocol/messages/standby.ts';
+} from '../../../src/mirrors/protocol/messages/standby.ts';
 import { PATIENCE } from '../../patience.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { PASSWORD, withRoles } from './support.ts';

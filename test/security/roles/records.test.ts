@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import { listAccess, revokeRole } from '../../../src/client/admin/role-changes.ts';
 import { entriesOf, grantIn, recordOf } from '../../../src/client/admin/roles.ts';
-import { createBackup } from '../../../src/connectors/backup/create.ts';
-import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
+import { createBackup } from '../../../src/backups/runner/create.ts';
+import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 import { withRoles } from './support.ts';
 

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { revokeRole } from '../../../src/client/admin/role-changes.ts';
-import { DescribeHeldCut } from '../../../src/protocol/messages/standby.ts';
+import { DescribeHeldCut } from '../../../src/mirrors/protocol/messages/standby.ts';
 import { runBin } from '../../cli/support/bin.ts';
 import { PASSWORD, withRoles } from './support.ts';
 

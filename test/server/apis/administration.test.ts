@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { DescribeDelegationToken } from '../../../src/protocol/messages/delegation-tokens.ts';
-import { DescribeClientQuotas } from '../../../src/protocol/messages/describe-client-quotas.ts';
-import { DescribeQuorum } from '../../../src/protocol/messages/describe-quorum.ts';
-import { DescribeTopicPartitions } from '../../../src/protocol/messages/describe-topic-partitions.ts';
-import { ListConfigResources } from '../../../src/protocol/messages/list-config-resources.ts';
-import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
-import { FEATURES } from '../../../src/server/apis/features.ts';
-import { RpcError } from '../../../src/transport/rpc/rpc-error.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { DescribeDelegationToken } from '../../../src/core/protocol/messages/delegation-tokens.ts';
+import { DescribeClientQuotas } from '../../../src/core/protocol/messages/describe-client-quotas.ts';
+import { DescribeQuorum } from '../../../src/core/protocol/messages/describe-quorum.ts';
+import { DescribeTopicPartitions } from '../../../src/core/protocol/messages/describe-topic-partitions.ts';
+import { ListConfigResources } from '../../../src/core/protocol/messages/list-config-resources.ts';
+import { UpdateFeatures } from '../../../src/core/protocol/messages/update-features.ts';
+import { FEATURES } from '../../../src/core/server/apis/features.ts';
+import { RpcError } from '../../../src/core/transport/rpc/rpc-error.ts';
 import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
 import {
   ask,

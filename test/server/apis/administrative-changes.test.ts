@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { endRestore } from '../../../src/cluster/controller/recovery/restores.ts';
+import { endRestore } from '../../../src/backups/controller/restores.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
-import { EndRestore } from '../../../src/protocol/messages/restore.ts';
-import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
-import { administrativeRuleOf, changesIn } from '../../../src/server/apis/logging/administrative-changes.ts';
-import { auditorOf } from '../../../src/server/apis/logging/audited.ts';
+import { CreateAcls } from '../../../src/core/protocol/messages/create-acls.ts';
+import { EndRestore } from '../../../src/backups/protocol/messages/restore.ts';
+import { UpdateFeatures } from '../../../src/core/protocol/messages/update-features.ts';
+import { administrativeRuleOf, changesIn } from '../../../src/core/server/apis/logging/administrative-changes.ts';
+import { auditorOf } from '../../../src/core/server/apis/logging/audited.ts';
 
 test('UpdateFeatures changes nothing, so its entries get no audit lines although it requires ALTER', () => {
   expect(administrativeRuleOf(CreateAcls)).toMatchObject({ operation: 'alter', on: 'cluster' });

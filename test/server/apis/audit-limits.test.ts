@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { type AuditMode, type LogLevel, LogLevels } from '../../../src/platform/logging/log-levels.ts';
-import { apiActionOf } from '../../../src/protocol/access/actions.ts';
+import { type AuditMode, type LogLevel, LogLevels } from '../../../src/core/platform/logging/log-levels.ts';
+import { apiActionOf } from '../../../src/core/protocol/access/actions.ts';
 import {
   AUDIT_EVENTS,
   AUDIT_WINDOW_MS,
   Audit,
   CHANGE_LINES,
-} from '../../../src/server/apis/logging/audit.ts';
-import { auditorOf } from '../../../src/server/apis/logging/audited.ts';
-import { loggable } from '../../../src/server/apis/logging/loggable.ts';
+} from '../../../src/core/server/apis/logging/audit.ts';
+import { auditorOf } from '../../../src/core/server/apis/logging/audited.ts';
+import { loggable } from '../../../src/core/server/apis/logging/loggable.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { CLIENT, resetWorld, world } from './support/fake-broker.ts';

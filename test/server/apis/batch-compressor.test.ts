@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest';
-import type { TopicImage } from '../../../src/cluster/metadata/image.ts';
-import { topicConfigOf } from '../../../src/cluster/metadata/topic-config.ts';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import type { BackgroundThread } from '../../../src/platform/ports.ts';
-import { nodeClock as clock } from '../../../src/platform/time/clock.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { decompress } from '../../../src/protocol/codecs/decompression.ts';
-import { javascriptCodecs } from '../../../src/protocol/codecs/javascript.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
-import { compressionOf, stampProducer, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import type { TopicImage } from '../../../src/core/cluster/metadata/image.ts';
+import { topicConfigOf } from '../../../src/core/cluster/metadata/topic-config.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
+import type { BackgroundThread } from '../../../src/core/platform/ports.ts';
+import { nodeClock as clock } from '../../../src/core/platform/time/clock.ts';
+import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { decompress } from '../../../src/core/protocol/codecs/decompression.ts';
+import { javascriptCodecs } from '../../../src/core/protocol/codecs/javascript.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { compressionOf, stampProducer, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 import {
   BatchCompressor,
   type BatchCompressorOptions,
   type Conversion,
-} from '../../../src/server/apis/compression/batch-compressor.ts';
-import { type CompressionJob, compressAll } from '../../../src/server/apis/compression/work.ts';
+} from '../../../src/core/server/apis/compression/batch-compressor.ts';
+import { type CompressionJob, compressAll } from '../../../src/core/server/apis/compression/work.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { batch } from '../support/kafka-listener.ts';
 

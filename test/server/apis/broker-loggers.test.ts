@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
-import { LogLevels } from '../../../src/platform/logging/log-levels.ts';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
-import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { LogLevels } from '../../../src/core/platform/logging/log-levels.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { startForEndUsers, tokenOf } from '../support/end-users.ts';
 import { ask, resetWorld, world } from './support/fake-broker.ts';

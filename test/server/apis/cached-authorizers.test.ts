@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/core/protocol/access/access.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
+import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
 import { FakeLogger } from '../../cluster/coordinator/support/fakes.ts';
 import { CLIENT } from './support/fake-broker.ts';
 

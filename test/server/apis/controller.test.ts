@@ -1,14 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { UnknownOutcomeError } from '../../../src/cluster/controller/pending-replies.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { AllocateProducerIds } from '../../../src/protocol/messages/allocate-producer-ids.ts';
-import { BrokerHeartbeat } from '../../../src/protocol/messages/broker-heartbeat.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
-import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
-import { BROKER_DEFAULTS } from '../../../src/server/apis/context.ts';
-import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+import { UnknownOutcomeError } from '../../../src/core/cluster/controller/pending-replies.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { AllocateProducerIds } from '../../../src/core/protocol/messages/allocate-producer-ids.ts';
+import { BrokerHeartbeat } from '../../../src/core/protocol/messages/broker-heartbeat.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
+import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
+import { BROKER_DEFAULTS } from '../../../src/core/server/apis/context.ts';
+import { brokerRoutes } from '../../../src/core/server/apis/routes.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { ask, CLIENT, failure, PEER, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 

@@ -1,17 +1,17 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import {
   COMPRESSION,
   codecOf,
   loadCodec,
   loadCompressor,
   setCodecLoader,
-} from '../../../src/protocol/codecs/compression.ts';
-import type { Decompressor } from '../../../src/protocol/codecs/decompression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { DecompressionLimiter } from '../../../src/server/apis/validation/decompression-limiter.ts';
+} from '../../../src/core/protocol/codecs/compression.ts';
+import type { Decompressor } from '../../../src/core/protocol/codecs/decompression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { DecompressionLimiter } from '../../../src/core/server/apis/validation/decompression-limiter.ts';
 
 const MIB = 2 ** 20;
 const zeros = (bytes: number) => gzipSync(Buffer.alloc(bytes));

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { groupRecordOffsets } from '../../../src/server/apis/offsets-topic/group-record-offsets.ts';
-import type { Commit } from '../../../src/server/apis/offsets-topic/records.ts';
+import { groupRecordOffsets } from '../../../src/core/server/apis/offsets-topic/group-record-offsets.ts';
+import type { Commit } from '../../../src/core/server/apis/offsets-topic/records.ts';
 
 /** Commits of some groups, where the first one of each group takes two offsets. */
 const history = fc.array(fc.record({ group: fc.nat(4), partition: fc.nat(2) }), { maxLength: 40 });

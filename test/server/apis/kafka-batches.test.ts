@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { writeInt16, writeInt32 } from '../../../src/protocol/bytes/bytes.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { WITH_ERASED } from '../../../src/protocol/reading/read-requests.ts';
-import { fillerMarker } from '../../../src/protocol/records/filler.ts';
+import { writeInt16, writeInt32 } from '../../../src/core/protocol/bytes/bytes.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { WITH_ERASED } from '../../../src/core/protocol/reading/read-requests.ts';
+import { fillerMarker } from '../../../src/core/protocol/records/filler.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -11,12 +11,12 @@ import {
   stampBatch,
   stampProducer,
   verifyBatch,
-} from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { encodeMarker } from '../../../src/protocol/records/transaction-marker.ts';
-import { forKafkaConsumer, pastRemovedTail } from '../../../src/server/apis/kafka-batches.ts';
-import { emptyBatch } from '../../../src/storage/log/corruption/gaps.ts';
-import { fetchRejection } from '../../../src/storage/replication/rejections.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { encodeMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
+import { forKafkaConsumer, pastRemovedTail } from '../../../src/core/server/apis/kafka-batches.ts';
+import { emptyBatch } from '../../../src/core/storage/log/corruption/gaps.ts';
+import { fetchRejection } from '../../../src/core/storage/replication/rejections.ts';
 
 const PRODUCER = { producerId: 7, producerEpoch: 1, baseSequence: 3 };
 const KAFKA_GO = { version: 10, logStartOffset: 0, maxBytes: 100 };

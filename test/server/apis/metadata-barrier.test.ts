@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { sleep } from '../../../src/platform/time/retry.ts';
-import { type ConfirmOptions, MetadataCatchUp } from '../../../src/server/apis/metadata-catch-up.ts';
-import { IsolationWatch } from '../../../src/server/membership/isolation-watch.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { sleep } from '../../../src/core/platform/time/retry.ts';
+import { type ConfirmOptions, MetadataCatchUp } from '../../../src/core/server/apis/metadata-catch-up.ts';
+import { IsolationWatch } from '../../../src/core/server/membership/isolation-watch.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 

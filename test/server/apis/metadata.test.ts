@@ -1,15 +1,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { BROKER_CONFIGS } from '../../../src/cluster/metadata/broker-configs.ts';
-import { TOPIC_CONFIGS } from '../../../src/cluster/metadata/topic-config.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { DescribeCluster } from '../../../src/protocol/messages/describe-cluster.ts';
-import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
-import { DescribeLogDirs } from '../../../src/protocol/messages/describe-log-dirs.ts';
-import { DescribeQuorum } from '../../../src/protocol/messages/describe-quorum.ts';
-import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator.ts';
-import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
+import { BROKER_CONFIGS } from '../../../src/core/cluster/metadata/broker-configs.ts';
+import { TOPIC_CONFIGS } from '../../../src/core/cluster/metadata/topic-config.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { DescribeCluster } from '../../../src/core/protocol/messages/describe-cluster.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { DescribeLogDirs } from '../../../src/core/protocol/messages/describe-log-dirs.ts';
+import { DescribeQuorum } from '../../../src/core/protocol/messages/describe-quorum.ts';
+import { FindCoordinator } from '../../../src/core/protocol/messages/find-coordinator.ts';
+import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
 import {
   ask,

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { MisroutedConnections } from '../../../src/server/apis/misrouted-connections.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { MisroutedConnections } from '../../../src/core/server/apis/misrouted-connections.ts';
 
 const { NONE, NOT_LEADER_OR_FOLLOWER: NOT_LEADER, NOT_COORDINATOR } = ERROR_CODE;
 const produced = (...codes: number[]) =>

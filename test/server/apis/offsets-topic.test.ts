@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../src/cluster/metadata/offsets-topic.ts';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../src/core/cluster/metadata/offsets-topic.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { ATTRIBUTE, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { REFRESH_MS } from '../../../src/server/apis/offsets-topic/log.ts';
-import { commitRecord } from '../../../src/server/apis/offsets-topic/records.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { ListOffsets } from '../../../src/core/protocol/messages/list-offsets.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
+import { ATTRIBUTE, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { REFRESH_MS } from '../../../src/core/server/apis/offsets-topic/log.ts';
+import { commitRecord } from '../../../src/core/server/apis/offsets-topic/records.ts';
 import { ask, batchOfMagic, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 
 /** Both group ids hash to `PARTITION` of `__consumer_offsets`. */

@@ -1,7 +1,7 @@
 /** Calls every API without permissions, with the required permissions, and with one of them denied. */
 
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
 import {
   CLUSTER_NAME,
   OPERATION,
@@ -9,12 +9,12 @@ import {
   PERMISSION,
   RESOURCE,
   type Rule,
-} from '../../../src/protocol/access/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { type OriginalCaller, ProxyConnection } from '../../../src/protocol/messages/proxy-connection.ts';
-import { NODE } from '../../../src/security/principal.ts';
-import { AccessControl, deferredPermission } from '../../../src/server/apis/auth/access-control.ts';
-import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+} from '../../../src/core/protocol/access/access.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { type OriginalCaller, ProxyConnection } from '../../../src/core/protocol/messages/proxy-connection.ts';
+import { NODE } from '../../../src/core/security/principal.ts';
+import { AccessControl, deferredPermission } from '../../../src/core/server/apis/auth/access-control.ts';
+import { brokerRoutes } from '../../../src/core/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { sources } from '../../tidy/sources.ts';
@@ -148,7 +148,7 @@ test('no client can add __consumer_offsets to a transaction', async () => {
 });
 
 test('handlers check no permission that their API does not declare', () => {
-  const direct = sources('src/server/apis/handlers').filter(({ lines }) =>
+  const direct = sources('src/core/server/apis/handlers').filter(({ lines }) =>
     lines.some((line) => /\.(may|authorizerFor)\(/.test(line)),
   );
   expect(direct.map(({ path }) => path)).toEqual([]);

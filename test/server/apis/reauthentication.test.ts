@@ -2,15 +2,15 @@
 
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { scramCredential } from '../../../src/protocol/access/scram.ts';
-import { ListGroups } from '../../../src/protocol/messages/list-groups.ts';
-import { ScramClient } from '../../../src/security/scram-client.ts';
-import { Authenticator } from '../../../src/server/apis/auth/authenticator.ts';
-import { brokerRoutes } from '../../../src/server/apis/routes.ts';
-import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
-import { RpcServer } from '../../../src/transport/rpc/rpc-server.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/rpc/sasl-client.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
+import { scramCredential } from '../../../src/core/protocol/access/scram.ts';
+import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
+import { ScramClient } from '../../../src/core/security/scram-client.ts';
+import { Authenticator } from '../../../src/core/server/apis/auth/authenticator.ts';
+import { brokerRoutes } from '../../../src/core/server/apis/routes.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { RpcServer } from '../../../src/core/transport/rpc/rpc-server.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../../src/core/transport/rpc/sasl-client.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { resetWorld, world } from './support/fake-broker.ts';
 

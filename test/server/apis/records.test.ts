@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { DeleteRecords } from '../../../src/protocol/messages/delete-records.ts';
-import { Fetch, type FetchRequest } from '../../../src/protocol/messages/fetch.ts';
-import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
-import { OffsetForLeaderEpoch } from '../../../src/protocol/messages/offset-for-leader-epoch.ts';
-import { Produce, type ProduceResponse } from '../../../src/protocol/messages/produce.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { DeleteRecords } from '../../../src/core/protocol/messages/delete-records.ts';
+import { Fetch, type FetchRequest } from '../../../src/core/protocol/messages/fetch.ts';
+import { ListOffsets } from '../../../src/core/protocol/messages/list-offsets.ts';
+import { OffsetForLeaderEpoch } from '../../../src/core/protocol/messages/offset-for-leader-epoch.ts';
+import { Produce, type ProduceResponse } from '../../../src/core/protocol/messages/produce.ts';
 import { topicRecords } from '../../cluster/coordinator/support/fakes.ts';
 import { ask, batchOfMagic, CLIENT, NOBODY, OTHER, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { errorDetector, Rejections } from '../../../src/server/apis/logging/rejections.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { errorDetector, Rejections } from '../../../src/core/server/apis/logging/rejections.ts';
 import { FakeLogger, FakeTime } from '../../cluster/coordinator/support/fakes.ts';
 import { anyValue } from '../../protocol/support/arbitrary.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';

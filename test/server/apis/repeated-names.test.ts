@@ -1,12 +1,12 @@
 /** Every API responds to a name once, however often the request repeats it. */
 
 import { expect, test } from 'vitest';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { OffsetFetch } from '../../../src/protocol/messages/offset-fetch.ts';
-import type { Schema } from '../../../src/protocol/schema.ts';
-import { deduplicated } from '../../../src/server/apis/repeated-names.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { OffsetFetch } from '../../../src/core/protocol/messages/offset-fetch.ts';
+import type { Schema } from '../../../src/core/protocol/schema.ts';
+import { deduplicated } from '../../../src/core/server/apis/repeated-names.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { CLIENT, world } from './support/fake-broker.ts';
 

@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
-import { isRetriable } from '../../../src/client/errors.ts';
-import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
+import { isRetriable } from '../../../src/core/client/errors.ts';
+import { RAFT_APIS } from '../../../src/core/cluster/raft/wire.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import type { AnyApi } from '../../../src/protocol/api.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { QueryJobs } from '../../../src/protocol/messages/job-calls.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { Push } from '../../../src/protocol/messages/subscribe.ts';
-import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+import type { AnyApi } from '../../../src/core/protocol/api.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { QueryJobs } from '../../../src/queues/protocol/messages/job-calls.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
+import { Push } from '../../../src/core/protocol/messages/subscribe.ts';
+import { brokerRoutes } from '../../../src/core/server/apis/routes.ts';
 import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { SERVED_APIS } from '../../support/served-apis.ts';
 import { ask, CLIENT, failure, resetWorld, world } from './support/fake-broker.ts';
@@ -19,8 +19,8 @@ const ELSEWHERE: readonly AnyApi[] = [ApiVersions, ...RAFT_APIS, Push];
 
 test.each([...declaredApis.values()].filter((api) => !ELSEWHERE.includes(api)))('$name is served', (api) => {
   const advice =
-    `src/protocol/messages/ declares ${api.name}, but no broker serves it: ` +
-    `write its handler as serves(${api.name}, ...) in src/server/apis/handlers/, and export it from index.ts there`;
+    `src/core/protocol/messages/ declares ${api.name}, but no broker serves it: ` +
+    `write its handler as serves(${api.name}, ...) in src/core/server/apis/handlers/, and export it from index.ts there`;
   const served = brokerRoutes(world.context, SERVED_APIS).map((route) => route.api);
   expect(served.includes(api), advice).toBe(true);
 });

@@ -1,9 +1,9 @@
 /** Tests the requests of share group members on a node whose metadata has the oldest feature level. */
 
 import { beforeEach, expect, it } from 'vitest';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { ShareAcknowledge } from '../../../src/protocol/messages/share-acknowledge.ts';
-import { ShareFetch } from '../../../src/protocol/messages/share-fetch.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { ShareAcknowledge } from '../../../src/queues/protocol/messages/share-acknowledge.ts';
+import { ShareFetch } from '../../../src/queues/protocol/messages/share-fetch.ts';
 import { ask, failure, resetWorld, world } from './support/fake-broker.ts';
 
 const session = { groupId: 'g', memberId: 'm', shareSessionEpoch: 0, topics: [] };

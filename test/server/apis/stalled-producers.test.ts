@@ -1,10 +1,10 @@
 /** A producer that announces offsets and never sends them loses its connection, which wakes librdkafka up. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { AddOffsetsToTxn } from '../../../src/protocol/messages/add-offsets-to-txn.ts';
-import { EndTxn } from '../../../src/protocol/messages/end-txn.ts';
-import { TxnOffsetCommit } from '../../../src/protocol/messages/txn-offset-commit.ts';
-import type { RequestContext } from '../../../src/server/apis/request-context.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { AddOffsetsToTxn } from '../../../src/core/protocol/messages/add-offsets-to-txn.ts';
+import { EndTxn } from '../../../src/core/protocol/messages/end-txn.ts';
+import { TxnOffsetCommit } from '../../../src/core/protocol/messages/txn-offset-commit.ts';
+import type { RequestContext } from '../../../src/core/server/apis/request-context.ts';
 import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
 
 const sender = { transactionalId: 'a', producerId: 1, producerEpoch: 0, groupId: 'g' };

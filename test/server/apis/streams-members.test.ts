@@ -1,18 +1,18 @@
 import { beforeEach, expect, test, vi } from 'vitest';
-import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/protocol/access/access.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../src/core/protocol/access/access.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import {
   failedStreamsGroup,
   StreamsGroupDescribe,
-} from '../../../src/protocol/messages/streams-group-describe.ts';
+} from '../../../src/core/protocol/messages/streams-group-describe.ts';
 import {
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
   type StreamsGroupHeartbeatRequest,
   UNCHANGED_RESPONSE,
-} from '../../../src/protocol/messages/streams-group-heartbeat.ts';
-import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
+} from '../../../src/core/protocol/messages/streams-group-heartbeat.ts';
+import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
 import { ask, CLIENT, OPEN_ACCESS, resetWorld, world } from './support/fake-broker.ts';
 
 /** Counts the records of the topic `t`, which has two partitions. */

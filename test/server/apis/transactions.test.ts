@@ -1,15 +1,15 @@
 /** Tests how a partition leader verifies transactions with the coordinator and responds to the producer. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
 import {
   AddPartitionsToTxn,
   type AddPartitionsToTxnRequest,
-} from '../../../src/protocol/messages/add-partitions-to-txn.ts';
-import { DescribeProducers } from '../../../src/protocol/messages/describe-producers.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { WriteTxnMarkers } from '../../../src/protocol/messages/write-txn-markers.ts';
+} from '../../../src/core/protocol/messages/add-partitions-to-txn.ts';
+import { DescribeProducers } from '../../../src/core/protocol/messages/describe-producers.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
+import { WriteTxnMarkers } from '../../../src/core/protocol/messages/write-txn-markers.ts';
 import { batch } from '../../storage/log/support.ts';
 import { ask, CLIENT, KNOWN_PRODUCER, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 

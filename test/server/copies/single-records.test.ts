@@ -2,11 +2,11 @@
 
 import { expect, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { TransactionRanges } from '../../../src/connectors/backup/restore/batch-rewriter.ts';
-import { PointInTime } from '../../../src/connectors/backup/restore/point-in-time.ts';
-import { ATTRIBUTE, FIELD } from '../../../src/protocol/records/record-batch.ts';
-import { BatchPacker } from '../../../src/storage/log/compaction/batch-packer.ts';
-import { SegmentSwap } from '../../../src/storage/log/compaction/segment-swap.ts';
+import { TransactionRanges } from '../../../src/backups/runner/restore/batch-rewriter.ts';
+import { PointInTime } from '../../../src/backups/runner/restore/point-in-time.ts';
+import { ATTRIBUTE, FIELD } from '../../../src/core/protocol/records/record-batch.ts';
+import { BatchPacker } from '../../../src/core/storage/log/compaction/batch-packer.ts';
+import { SegmentSwap } from '../../../src/core/storage/log/compaction/segment-swap.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 import { inCluster } from '../../connectors/backup/restore/support.ts';
 import { linkOf, type Scene, type Side } from '../../connectors/mirror/links.ts';

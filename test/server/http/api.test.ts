@@ -36,7 +36,7 @@ beforeAll(async () => {
   });
   client = cluster.client();
   origin = originOf(cluster);
-  await import('../../../src/server/http/api.ts');
+  await import('../../../src/http/api.ts');
 });
 afterAll(() => cluster?.stop());
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { EventIds } from '../../../src/server/http/checkpoints.ts';
-import { cursorText, parseCursor } from '../../../src/server/http/cursor.ts';
-import type { Position } from '../../../src/server/subscriptions/delivery.ts';
+import { EventIds } from '../../../src/http/checkpoints.ts';
+import { cursorText, parseCursor } from '../../../src/http/cursor.ts';
+import type { Position } from '../../../src/live/subscriptions/delivery.ts';
 
 const topicId = 'A'.repeat(22);
 

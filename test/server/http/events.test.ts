@@ -1,8 +1,8 @@
 /** The ids of Server-Sent Events stay short, and every one of them resumes without a gap or a replay. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { CURSORS_TOPIC } from '../../../src/server/http/checkpoints.ts';
-import { unavailable } from '../../../src/server/http/errors.ts';
-import { Leaders } from '../../../src/server/http/leaders.ts';
+import { CURSORS_TOPIC } from '../../../src/http/checkpoints.ts';
+import { unavailable } from '../../../src/http/errors.ts';
+import { Leaders } from '../../../src/http/leaders.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { follow, http, oauthBearer, originOf, tokenOf, valuesAt } from './support.ts';
 

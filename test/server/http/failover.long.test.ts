@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { IDEMPOTENCY_TOPIC } from '../../../src/server/apis/auth/http-access.ts';
-import { CURSORS_TOPIC } from '../../../src/server/http/checkpoints.ts';
-import { unavailable } from '../../../src/server/http/errors.ts';
-import { Leaders } from '../../../src/server/http/leaders.ts';
+import { IDEMPOTENCY_TOPIC } from '../../../src/core/server/apis/auth/http-access.ts';
+import { CURSORS_TOPIC } from '../../../src/http/checkpoints.ts';
+import { unavailable } from '../../../src/http/errors.ts';
+import { Leaders } from '../../../src/http/leaders.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { chromium, launch } from '../../browser/support/chromium.ts';
 import { type PageServer, servePages } from '../../browser/support/page-server.ts';

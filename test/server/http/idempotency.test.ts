@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { IDEMPOTENCY_TOPIC } from '../../../src/server/apis/auth/http-access.ts';
+import { IDEMPOTENCY_TOPIC } from '../../../src/core/server/apis/auth/http-access.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { http, oauthBearer, originOf, tokenOf, valuesAt } from './support.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
-import { batched } from '../../../src/server/http/batched.ts';
-import { MemoryPool } from '../../../src/server/http/memory-pool.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
+import { batched } from '../../../src/http/batched.ts';
+import { MemoryPool } from '../../../src/http/memory-pool.ts';
 
 const LONG_MS = 60_000;
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { uuidFrom } from '../../../src/protocol/bytes/uuid.ts';
-import { cursorText, parseCursor } from '../../../src/server/http/cursor.ts';
+import { uuidFrom } from '../../../src/core/protocol/bytes/uuid.ts';
+import { cursorText, parseCursor } from '../../../src/http/cursor.ts';
 import { JsonSplitter } from '../../../src/values/json-splitter.ts';
 
 const decoded = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

@@ -2,8 +2,8 @@
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { SignJWT } from 'jose';
 import { expect, onTestFinished } from 'vitest';
-import { SCHEMAS } from '../../../src/server/http/openapi-components.ts';
-import { isRestProxyPath, OPERATIONS } from '../../../src/server/http/operations.ts';
+import { SCHEMAS } from '../../../src/http/openapi-components.ts';
+import { isRestProxyPath, OPERATIONS } from '../../../src/http/operations.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 
 const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { CreateTopics } from '../../../src/protocol/messages/create-topics.ts';
-import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
-import { DescribeCluster } from '../../../src/protocol/messages/describe-cluster.ts';
-import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
-import { FindCoordinator } from '../../../src/protocol/messages/find-coordinator.ts';
-import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
+import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
+import { DescribeCluster } from '../../../src/core/protocol/messages/describe-cluster.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { FindCoordinator } from '../../../src/core/protocol/messages/find-coordinator.ts';
+import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import { errorName, kafkaListener, metadataOf } from '../support/kafka-listener.ts';
 
 const { node, peer, overWebSocket, describeTopic, newTopic } = kafkaListener();

@@ -1,18 +1,18 @@
 /** The batches that the broker rewrites before it appends them: for `compression.type`, and for wide timestamps. */
 import { expect, test } from 'vitest';
-import { COMPRESSION, codecOf, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
-import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
-import { InitProducerId } from '../../../src/protocol/messages/init-producer-id.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+import { COMPRESSION, codecOf, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
+import { decodeKafkaResponse } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import {
   compressionOf,
   FIELD,
   splitBatches,
   stampProducer,
   verifyBatch,
-} from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { withRecords } from '../../../src/server/apis/compression/batch-rewrite.ts';
+} from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { withRecords } from '../../../src/core/server/apis/compression/batch-rewrite.ts';
 import { batch, errorName, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 
 const { bugs, peer, overWebSocket, newTopic, describeTopic, produce, fetch } = kafkaListener();

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
-import { OffsetFetch } from '../../../src/protocol/messages/offset-fetch.ts';
-import { OffsetForLeaderEpoch } from '../../../src/protocol/messages/offset-for-leader-epoch.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { ListOffsets } from '../../../src/core/protocol/messages/list-offsets.ts';
+import { OffsetFetch } from '../../../src/core/protocol/messages/offset-fetch.ts';
+import { OffsetForLeaderEpoch } from '../../../src/core/protocol/messages/offset-for-leader-epoch.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { startCluster } from '../../../src/testing/start-cluster.ts';
 import { batch, errorName, fetchOf, produceOf } from '../support/kafka-listener.ts';
 import { KafkaPeer } from '../support/kafka-peer.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { stampProducer } from '../../../src/protocol/records/record-batch.ts';
-import type { RequestContext } from '../../../src/server/apis/request-context.ts';
-import { FirstSequence } from '../../../src/server/apis/validation/first-sequences.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
+import { stampProducer } from '../../../src/core/protocol/records/record-batch.ts';
+import type { RequestContext } from '../../../src/core/server/apis/request-context.ts';
+import { FirstSequence } from '../../../src/core/server/apis/validation/first-sequences.ts';
 import { batch, errorName, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 
 const { peer, newTopic } = kafkaListener();

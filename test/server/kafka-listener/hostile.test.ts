@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+import { decodeKafkaResponse } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { batch as transactionalBatch } from '../../storage/log/support.ts';
 import { batch, errorName, fetchOf, header, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 

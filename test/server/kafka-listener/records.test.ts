@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { COMPRESSION, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { ListOffsets } from '../../../src/protocol/messages/list-offsets.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { OffsetForLeaderEpoch } from '../../../src/protocol/messages/offset-for-leader-epoch.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
+import { COMPRESSION, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { ListOffsets } from '../../../src/core/protocol/messages/list-offsets.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
+import { OffsetForLeaderEpoch } from '../../../src/core/protocol/messages/offset-for-leader-epoch.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import {
   batch,
   errorName,

@@ -1,11 +1,11 @@
 /** Batches with a valid CRC whose records are malformed, or expensive to read. */
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { writeInt64 } from '../../../src/protocol/bytes/bytes.ts';
-import { COMPRESSION, codecOf, loadCompressor } from '../../../src/protocol/codecs/compression.ts';
-import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { FIELD, readBatchHeader } from '../../../src/protocol/records/record-batch.ts';
+import { writeInt64 } from '../../../src/core/protocol/bytes/bytes.ts';
+import { COMPRESSION, codecOf, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
+import { FIELD, readBatchHeader } from '../../../src/core/protocol/records/record-batch.ts';
 import golden from '../../protocol/golden/compressed-batches.json' with { type: 'json' };
 import {
   rawBatch,

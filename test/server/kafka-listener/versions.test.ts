@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { decodeKafkaResponse } from '../../../src/protocol/encoding/kafka-codec.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
+import { decodeKafkaResponse } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import { header, hello, kafkaListener } from '../support/kafka-listener.ts';
 
 const { peer } = kafkaListener();

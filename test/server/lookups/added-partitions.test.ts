@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import type { TableOptions } from '../../../src/client/live/options.ts';
+import type { TableOptions } from '../../../src/live/client/options.ts';
 
 const KEYS = Array.from({ length: 10 }, (_, number) => `user${number}`);
 const COMPACTED = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': 1000, 'delete.retention.ms': 1000 };

@@ -1,11 +1,11 @@
 /** A lookup fails if a gap of corrupt records may hold its result, and otherwise succeeds. */
 
 // Virtual time would run out during the client's dynamic import.
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/engine.ts';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { start } from '../../connectors/backup/backed-up-cluster.ts';
 import {

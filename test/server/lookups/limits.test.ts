@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
+import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
 import { bytesOf, simulated, valuesIn } from './support.ts';
 
 const LARGE = 'x'.repeat(500_000);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { bytesOf, simulated, TOPIC, valuesIn } from './support.ts';
 
 const at = (offset: number, leaderEpoch = -1) => [

@@ -1,13 +1,13 @@
 /** With `key.partitioner=murmur2`, a lookup needs only the partition of its key. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
-import { EndUserLimiter } from '../../../src/security/end-user-limiter.ts';
-import { AccessControl } from '../../../src/server/apis/auth/access-control.ts';
-import { KeyLookups } from '../../../src/server/apis/key-lookups.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
+import { EndUserLimiter } from '../../../src/core/security/end-user-limiter.ts';
+import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
+import { KeyLookups } from '../../../src/live/handlers/key-lookups.ts';
 import { numbers, simulatedLive } from '../../client/live/simulated-live.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { findNewest } from '../../../src/protocol/keys/key-lookup.ts';
-import { newestFirst, newestOf } from '../../../src/protocol/keys/newest-record.ts';
-import type { LookupPage } from '../../../src/protocol/messages/lookup-keys.ts';
-import { failedPage } from '../../../src/storage/replication/key-reader.ts';
+import { findNewest } from '../../../src/core/protocol/keys/key-lookup.ts';
+import { newestFirst, newestOf } from '../../../src/core/protocol/keys/newest-record.ts';
+import type { LookupPage } from '../../../src/core/protocol/messages/lookup-keys.ts';
+import { failedPage } from '../../../src/core/storage/replication/key-reader.ts';
 import { batch } from '../../storage/log/support.ts';
 
 const valid = { ...failedPage(0, 'NONE'), endOffset: 10, nextOffset: 5, compactedOffset: 0 };

@@ -1,7 +1,7 @@
 /** What the keys, the partitions and the concurrent requests of lookups share. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Controller } from '../../../src/cluster/controller/controller.ts';
+import { Controller } from '../../../src/core/cluster/controller/controller.ts';
 import { bytesOf, simulated, TOPIC } from './support.ts';
 
 const topicConfig = { 'key.index.enable': 'true' };

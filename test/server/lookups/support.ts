@@ -2,22 +2,22 @@ import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import {
   type FoundRecord,
   findLast,
   findNewest,
   type KeyLookup,
-} from '../../../src/protocol/keys/key-lookup.ts';
+} from '../../../src/core/protocol/keys/key-lookup.ts';
 import {
   LookupKeys,
   type LookupKeysRequest,
   type LookupPage,
-} from '../../../src/protocol/messages/lookup-keys.ts';
-import { splitBatches, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
-import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
+} from '../../../src/core/protocol/messages/lookup-keys.ts';
+import { splitBatches, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 
 export const TOPIC = 'rows';
 export const bytesOf = (...texts: string[]): Uint8Array[] => texts.map((text) => Buffer.from(text));

@@ -1,11 +1,11 @@
 /** The limits of end users, and their turns at the log. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
-import { nodeClock } from '../../../src/platform/time/clock.ts';
-import { FROM, Unsubscribe } from '../../../src/protocol/messages/subscribe.ts';
-import { EndUserLimiter } from '../../../src/security/end-user-limiter.ts';
-import { SubscriberAccounts } from '../../../src/server/apis/subscriber-accounts.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
+import { nodeClock } from '../../../src/core/platform/time/clock.ts';
+import { FROM, Unsubscribe } from '../../../src/core/protocol/messages/subscribe.ts';
+import { EndUserLimiter } from '../../../src/core/security/end-user-limiter.ts';
+import { SubscriberAccounts } from '../../../src/live/handlers/subscriber-accounts.ts';
 import { keysOf, simulated, WITH_ACLS } from './support.ts';
 
 const withLimits = (limits: object) => ({ config: { security: WITH_ACLS, limits } });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { FilterIndex, groupsIn } from '../../../src/server/subscriptions/filter-index.ts';
+import { FilterIndex, groupsIn } from '../../../src/live/subscriptions/filter-index.ts';
 
 test('the index finds the same readers as a comparison with every filter', () => {
   const text = fc.string({ unit: fc.constantFrom('a', '\xff'), maxLength: 4 });

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { Leaders } from '../../../src/server/subscriptions/leaders.ts';
+import { Leaders } from '../../../src/live/subscriptions/leaders.ts';
 import { simulated, TOPIC } from './support.ts';
 
 afterEach(() => void vi.restoreAllMocks());

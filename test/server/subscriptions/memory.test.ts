@@ -3,16 +3,16 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import type { OdradekNode } from '../../../src/node/odradek-node.ts';
-import { FROM } from '../../../src/protocol/messages/subscribe.ts';
-import { ANONYMOUS } from '../../../src/security/principal.ts';
-import type { RequestContext } from '../../../src/server/apis/request-context.ts';
+import { FROM } from '../../../src/core/protocol/messages/subscribe.ts';
+import { ANONYMOUS } from '../../../src/core/security/principal.ts';
+import type { RequestContext } from '../../../src/core/server/apis/request-context.ts';
 import {
   type OpenRequest,
   requestedFilter,
   sizeOf,
   withPartitions,
-} from '../../../src/server/apis/validation/subscribe-request.ts';
-import { STEPS_PER_SLICE } from '../../../src/server/subscriptions/slices.ts';
+} from '../../../src/live/handlers/subscribe-request.ts';
+import { STEPS_PER_SLICE } from '../../../src/live/subscriptions/slices.ts';
 import { keysOf, simulated, TOPIC } from './support.ts';
 
 const REQUEST: OpenRequest = {

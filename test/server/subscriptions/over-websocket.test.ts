@@ -1,13 +1,13 @@
 /** Subscriptions over real sockets: framing, backpressure, and permissions that change. */
 import { SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { Connection, Dialer } from '../../../src/platform/ports.ts';
-import { nodeClock } from '../../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
-import { BEARER, tokenMessages } from '../../../src/security/token-client.ts';
+import type { Connection, Dialer } from '../../../src/core/platform/ports.ts';
+import { nodeClock } from '../../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
+import { BEARER, tokenMessages } from '../../../src/core/security/token-client.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../../src/transport/rpc/sasl-client.ts';
-import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../../src/core/transport/rpc/sasl-client.ts';
+import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { keysOf, RawReader } from './support.ts';
 
 const secret = 'a secret of at least thirty-two characters';

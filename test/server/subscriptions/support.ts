@@ -1,10 +1,10 @@
 // A module that loads on demand would race virtual time.
-import '../../../src/client/security.ts';
+import '../../../src/core/client/security.ts';
 import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
 import {
   FROM,
   GrantCredit,
@@ -12,11 +12,11 @@ import {
   type PushMessage,
   Subscribe,
   type SubscribeRequest,
-} from '../../../src/protocol/messages/subscribe.ts';
-import { splitBatches, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
-import { RpcClient, type RpcClientOptions } from '../../../src/transport/rpc/rpc-client.ts';
+} from '../../../src/core/protocol/messages/subscribe.ts';
+import { splitBatches, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import { RpcClient, type RpcClientOptions } from '../../../src/core/transport/rpc/rpc-client.ts';
 
 export const TOPIC = 'events';
 export const keysOf = (...texts: string[]): Uint8Array[] => texts.map((text) => Buffer.from(text));

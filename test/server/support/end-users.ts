@@ -3,18 +3,18 @@ import { once } from 'node:events';
 import { SignJWT } from 'jose';
 import { onTestFinished } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
-import type { Api } from '../../../src/protocol/api.ts';
+import type { Api } from '../../../src/core/protocol/api.ts';
 import {
   decodeResponseBody,
   decodeResponseHeader,
   encodeRequest,
-} from '../../../src/protocol/encoding/codec.ts';
-import { errorFor } from '../../../src/protocol/errors/errors.ts';
-import { SaslAuthenticate } from '../../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts';
-import { bearerMessage } from '../../../src/security/token-client.ts';
+} from '../../../src/core/protocol/encoding/codec.ts';
+import { errorFor } from '../../../src/core/protocol/errors/errors.ts';
+import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
+import { bearerMessage } from '../../../src/core/security/token-client.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
-import { RpcFailure } from '../../../src/transport/rpc/rpc-error.ts';
+import { RpcFailure } from '../../../src/core/transport/rpc/rpc-error.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import type { KafkaPeer } from './kafka-peer.ts';
 import { security } from './owner.ts';

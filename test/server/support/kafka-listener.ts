@@ -1,17 +1,17 @@
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import type { Logger } from '../../../src/platform/ports.ts';
-import { nodeClock } from '../../../src/platform/time/clock.ts';
-import { nodeTimers } from '../../../src/platform/time/timers.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { COMPRESSION, type CompressionId } from '../../../src/protocol/codecs/compression.ts';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import { Fetch } from '../../../src/protocol/messages/fetch.ts';
-import { Metadata } from '../../../src/protocol/messages/metadata.ts';
-import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
+import { nodeClock } from '../../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { COMPRESSION, type CompressionId } from '../../../src/core/protocol/codecs/compression.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { startCluster } from '../../../src/testing/start-cluster.ts';
-import { RpcClient } from '../../../src/transport/rpc/rpc-client.ts';
-import { WsDialer } from '../../../src/transport/websocket/ws-dialer.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { KafkaPeer } from './kafka-peer.ts';
 
 /** Starts one node with a topic `t` for a test file, and returns helpers that send requests to it. */

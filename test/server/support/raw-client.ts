@@ -1,20 +1,20 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { AnyApi, Api } from '../../../src/protocol/api.ts';
+import type { AnyApi, Api } from '../../../src/core/protocol/api.ts';
 import {
   decodeResponseBody,
   decodeResponseHeader,
   encodeRequest,
-} from '../../../src/protocol/encoding/codec.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/encoding/kafka-codec.ts';
-import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
-import { SaslAuthenticate } from '../../../src/protocol/messages/sasl-authenticate.ts';
-import { SaslHandshake } from '../../../src/protocol/messages/sasl-handshake.ts';
-import { PUSH_CORRELATION_ID } from '../../../src/protocol/messages/subscribe.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
-import { BEARER, bearerMessage } from '../../../src/security/token-client.ts';
-import { RpcFailure } from '../../../src/transport/rpc/rpc-error.ts';
+} from '../../../src/core/protocol/encoding/codec.ts';
+import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
+import { PUSH_CORRELATION_ID } from '../../../src/core/protocol/messages/subscribe.ts';
+import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
+import { BEARER, bearerMessage } from '../../../src/core/security/token-client.ts';
+import { RpcFailure } from '../../../src/core/transport/rpc/rpc-error.ts';
 
 /** Requests to one API as they appear on the wire. Sending them again costs only a write. */
 export interface Encoded {

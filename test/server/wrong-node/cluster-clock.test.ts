@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { mayStartDelay } from '../../../src/platform/time/job-time.ts';
-import { ClusterClock } from '../../../src/server/time/cluster-clock.ts';
+import { mayStartDelay } from '../../../src/core/platform/time/job-time.ts';
+import { ClusterClock } from '../../../src/core/server/time/cluster-clock.ts';
 import { DAY_MS } from './scene.ts';
 
 const TRUE_MS = Date.UTC(2027, 0, 1);

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { startScene } from './scene.ts';
 
 const configs = {

@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest';
 import type { ClusterNode } from '../../../chaos/cluster/sim-cluster.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { ZERO_UUID } from '../../../src/protocol/bytes/uuid.ts';
-import { codeOf, ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { DeleteTopics } from '../../../src/protocol/messages/delete-topics.ts';
+import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import { codeOf, ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
 import { startSettingsScene } from './settings-scene.ts';
 
 type Scene = Awaited<ReturnType<typeof startSettingsScene>>;

@@ -1,7 +1,7 @@
 /** Jobs, records and ends of sessions in a cluster whose clocks are wrong. */
 
 import { expect, test } from 'vitest';
-import '../../../src/client/queue/engine.ts';
+import '../../../src/queues/client/engine.ts';
 import { DAY_MS, startScene } from './scene.ts';
 
 const config = { limits: { retentionCheckMs: 1_000 } };

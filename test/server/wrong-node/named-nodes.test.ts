@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { failureImpactText } from '../../../src/cli/failure-impact-text.ts';
-import { disagreementsOf } from '../../../src/client/admin/health/disagreements.ts';
+import { disagreementsOf } from '../../../src/core/client/admin/health/disagreements.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { DAY_MS, startScene } from './scene.ts';
 

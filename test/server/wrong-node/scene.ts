@@ -2,7 +2,7 @@ import { expect } from 'vitest';
 import { type ClusterNode, SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 
 export const DAY_MS = 86_400_000;
 

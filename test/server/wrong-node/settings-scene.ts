@@ -1,4 +1,4 @@
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { startScene } from './scene.ts';
 
 type Overrides = Partial<NodeConfigInput>;

@@ -2,8 +2,8 @@
 
 import { SignJWT } from 'jose';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
-import { nodeConfig } from '../../../src/server/config/config-check.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 type Security = NonNullable<NodeConfigInput['security']>;

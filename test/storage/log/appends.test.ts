@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ATTRIBUTE, FIELD, stampBatch, stampProducer } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { ATTRIBUTE, FIELD, stampBatch, stampProducer } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 import { batch, TestNode } from './support.ts';
 
 const code = (name: string) => expect.objectContaining({ code: name });

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
 import {
   type Corruption,
   classifyCorruption,
   findValidBatch,
   isIncomplete,
   scanBatches,
-} from '../../../src/storage/log/recovery/batch-scan.ts';
+} from '../../../src/core/storage/log/recovery/batch-scan.ts';
 import { batch } from './support.ts';
 
 function batches(count: number): Uint8Array[] {

@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
-import { nodeRandom as random } from '../../../src/platform/crypto/random.ts';
-import { nodeDisk as disk } from '../../../src/platform/disk/node-disk.ts';
-import type { BackgroundThread, Disk, Logger } from '../../../src/platform/ports.ts';
-import { startBackgroundThread } from '../../../src/platform/process/background-thread.ts';
-import { nodeClock as clock } from '../../../src/platform/time/clock.ts';
-import { nodeTimers as timers } from '../../../src/platform/time/timers.ts';
-import { createWorkHandler } from '../../../src/storage/log/compaction/work-thread.ts';
-import { DEFAULT_LOG_CONFIG } from '../../../src/storage/log/log-config.ts';
-import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { nodeRandom as random } from '../../../src/core/platform/crypto/random.ts';
+import { nodeDisk as disk } from '../../../src/core/platform/disk/node-disk.ts';
+import type { BackgroundThread, Disk, Logger } from '../../../src/core/platform/ports.ts';
+import { startBackgroundThread } from '../../../src/core/platform/process/background-thread.ts';
+import { nodeClock as clock } from '../../../src/core/platform/time/clock.ts';
+import { nodeTimers as timers } from '../../../src/core/platform/time/timers.ts';
+import { createWorkHandler } from '../../../src/core/storage/log/compaction/work-thread.ts';
+import { DEFAULT_LOG_CONFIG } from '../../../src/core/storage/log/log-config.ts';
+import { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, PERMIT_ALL, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const KEYS = 7;
@@ -38,7 +38,7 @@ test('a worker thread compacts logs on a real disk', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'odradek-compaction-'));
   const program = `${dir}/thread.mjs`;
   await build({
-    entryPoints: ['src/storage/log/compaction/thread.ts'],
+    entryPoints: ['src/core/storage/log/compaction/thread.ts'],
     outfile: program,
     bundle: true,
     platform: 'node',

@@ -2,12 +2,12 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AbortedBatches } from '../../../src/protocol/reading/aborted-batches.ts';
-import { ATTRIBUTE, verifyBatch } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { AbortedBatches } from '../../../src/core/protocol/reading/aborted-batches.ts';
+import { ATTRIBUTE, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const encoder = new TextEncoder();

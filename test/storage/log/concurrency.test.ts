@@ -1,6 +1,6 @@
 /** Concurrent file operations within one log and across logs. */
 import { expect, test } from 'vitest';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 function append(log: PartitionLog, count: number, epoch: number): void {

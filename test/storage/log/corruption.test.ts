@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { SegmentIndex } from '../../../src/storage/log/segments/segment-index.ts';
+import { SegmentIndex } from '../../../src/core/storage/log/segments/segment-index.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

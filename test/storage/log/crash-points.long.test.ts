@@ -1,7 +1,7 @@
 /** Injects a process crash or power loss at every step of a file operation, and again during recovery. */
 import { describe, expect, test } from 'vitest';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 interface Scene {

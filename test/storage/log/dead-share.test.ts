@@ -1,8 +1,8 @@
 /** Logs of state with default segments: how large they get, and how much compaction rewrites for that. */
 
 import { expect, test, vi } from 'vitest';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import type { LogConfig } from '../../../src/storage/log/log-config.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import type { LogConfig } from '../../../src/core/storage/log/log-config.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const CHECK_MS = 15_000;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { BLOCK_BYTES, pad } from '../../../src/platform/disk/blocks.ts';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { BLOCK_BYTES, pad } from '../../../src/core/platform/disk/blocks.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { runs } from '../../runs.ts';
 import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 

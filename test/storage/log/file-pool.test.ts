@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { FilePool } from '../../../src/storage/log/files/file-pool.ts';
-import { LogFiles } from '../../../src/storage/log/files/log-files.ts';
+import { FilePool } from '../../../src/core/storage/log/files/file-pool.ts';
+import { LogFiles } from '../../../src/core/storage/log/files/log-files.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { floorOf } from '../../../src/storage/log/files/free-space.ts';
+import { floorOf } from '../../../src/core/storage/log/files/free-space.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const GIB = 2 ** 30;

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { RUNNING_MAX } from '../../../src/storage/log/writing/group-commit.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { RUNNING_MAX } from '../../../src/core/storage/log/writing/group-commit.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 async function manyLogs(node: TestNode, count: number): Promise<PartitionLog[]> {

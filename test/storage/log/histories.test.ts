@@ -5,8 +5,8 @@
  */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { runs } from '../../runs.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 

@@ -3,11 +3,11 @@
  */
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { writeInt64 } from '../../../src/protocol/bytes/bytes.ts';
-import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { FIELD, stampBatch } from '../../../src/protocol/records/record-batch.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { writeInt64 } from '../../../src/core/protocol/bytes/bytes.ts';
+import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
+import { FIELD, stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
 import {
   rawBatch,
   rawRecord,

@@ -2,11 +2,11 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { JournalDrill } from '../../../chaos/workloads/drills/journal-drill.ts';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { Coalesced } from '../../../src/storage/log/files/file-helpers.ts';
-import { decodeFile, encodeFrame, frameBytes } from '../../../src/storage/log/journal/frames.ts';
-import type { LogLimits } from '../../../src/storage/log/log-config.ts';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { Coalesced } from '../../../src/core/storage/log/files/file-helpers.ts';
+import { decodeFile, encodeFrame, frameBytes } from '../../../src/core/storage/log/journal/frames.ts';
+import type { LogLimits } from '../../../src/core/storage/log/log-config.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

@@ -1,7 +1,7 @@
 /** Records without a key on a compacted topic. */
 import { beforeAll, expect, test } from 'vitest';
-import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
 import { batch, TestNode } from './support.ts';
 
 beforeAll(async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

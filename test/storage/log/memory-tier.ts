@@ -1,12 +1,12 @@
-import { lastOffsetOf, readBatchHeader } from '../../../src/protocol/records/record-batch.ts';
-import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { type AbortedTransaction, joinAborted } from '../../../src/storage/log/producers/transactions.ts';
+import { lastOffsetOf, readBatchHeader } from '../../../src/core/protocol/records/record-batch.ts';
+import type { FetchedRecords } from '../../../src/core/storage/log/log-state.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { type AbortedTransaction, joinAborted } from '../../../src/core/storage/log/producers/transactions.ts';
 import {
   firstRecordSince,
   type TimestampedOffset,
-} from '../../../src/storage/log/reading/timestamp-search.ts';
-import type { RemoteTier } from '../../../src/storage/log/tiers/remote-tier.ts';
+} from '../../../src/core/storage/log/reading/timestamp-search.ts';
+import type { RemoteTier } from '../../../src/core/storage/log/tiers/remote-tier.ts';
 
 /** Keeps as little on the disk as possible. */
 export const TIERING = { localRetentionMs: 0, localRetentionBytes: -1, isCopyDisabled: false };

@@ -5,9 +5,9 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 
 type Step =

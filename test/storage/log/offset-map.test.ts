@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { OffsetMap } from '../../../src/storage/log/compaction/offset-map.ts';
+import { OffsetMap } from '../../../src/core/storage/log/compaction/offset-map.ts';
 
 const SECRET = new Uint8Array(8);
 const key = (n: number) => [Buffer.from(`${n}`.padStart(8)), 0, 8] as const;

@@ -1,11 +1,11 @@
 import { describe, expect, test, vi } from 'vitest';
-import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { storedProducerId } from '../../../src/security/producer-ids.ts';
-import { DEFAULT_LOG_LIMITS, type LogLimits } from '../../../src/storage/log/log-config.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { DroppedProducers } from '../../../src/storage/log/producers/dropped-producers.ts';
-import type { CheckOptions } from '../../../src/storage/log/producers/producer-states.ts';
+import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { storedProducerId } from '../../../src/core/security/producer-ids.ts';
+import { DEFAULT_LOG_LIMITS, type LogLimits } from '../../../src/core/storage/log/log-config.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { DroppedProducers } from '../../../src/core/storage/log/producers/dropped-producers.ts';
+import type { CheckOptions } from '../../../src/core/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const NOW = 1_800_000_000_000;

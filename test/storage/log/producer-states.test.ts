@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
-import { readBatchHeader, stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeProducers, encodeProducers } from '../../../src/storage/log/checkpoints/checkpoint-format.ts';
-import { DEFAULT_LOG_LIMITS } from '../../../src/storage/log/log-config.ts';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { ProducerLimiter } from '../../../src/storage/log/producers/producer-limits.ts';
-import { addSequence, ProducerStates } from '../../../src/storage/log/producers/producer-states.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
+import { readBatchHeader, stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeProducers, encodeProducers } from '../../../src/core/storage/log/checkpoints/checkpoint-format.ts';
+import { DEFAULT_LOG_LIMITS } from '../../../src/core/storage/log/log-config.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { ProducerLimiter } from '../../../src/core/storage/log/producers/producer-limits.ts';
+import { addSequence, ProducerStates } from '../../../src/core/storage/log/producers/producer-states.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const SEQUENCE_MAX = 0x7fffffff;

@@ -1,15 +1,15 @@
 /** Counts the states that an append or a retention pass visits on a node with many producers. */
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
-import { StoredDates } from '../../../src/platform/time/stored-dates.ts';
-import { END_USER_IDS_START } from '../../../src/protocol/records/producer-id-ranges.ts';
-import type { RecordBatchHeader } from '../../../src/protocol/records/record-batch.ts';
-import { DEFAULT_LOG_LIMITS, type LogLimits } from '../../../src/storage/log/log-config.ts';
-import { ProducerLimiter } from '../../../src/storage/log/producers/producer-limits.ts';
-import { ProducerStates } from '../../../src/storage/log/producers/producer-states.ts';
-import { ProducerTable } from '../../../src/storage/log/producers/producer-table.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
+import { StoredDates } from '../../../src/core/platform/time/stored-dates.ts';
+import { END_USER_IDS_START } from '../../../src/core/protocol/records/producer-id-ranges.ts';
+import type { RecordBatchHeader } from '../../../src/core/protocol/records/record-batch.ts';
+import { DEFAULT_LOG_LIMITS, type LogLimits } from '../../../src/core/storage/log/log-config.ts';
+import { ProducerLimiter } from '../../../src/core/storage/log/producers/producer-limits.ts';
+import { ProducerStates } from '../../../src/core/storage/log/producers/producer-states.ts';
+import { ProducerTable } from '../../../src/core/storage/log/producers/producer-table.ts';
 
 const NOW = 1_800_000_000_000;
 const WINDOW_MS = DEFAULT_LOG_LIMITS.producerRetryWindowMs;

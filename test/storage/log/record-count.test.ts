@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ATTRIBUTE, FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/protocol/records/record-batch.ts';
-import type { AbortedTransaction } from '../../../src/storage/log/producers/transactions.ts';
-import { type CountedLog, countRecords } from '../../../src/storage/log/reading/record-count.ts';
+import { ATTRIBUTE, FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
+import type { AbortedTransaction } from '../../../src/core/storage/log/producers/transactions.ts';
+import { type CountedLog, countRecords } from '../../../src/core/storage/log/reading/record-count.ts';
 
 /** Builds a log of batch headers from one producer's transactions. Each read returns at most three batches. */
 function logOf(transactions: readonly (readonly [records: number, isCommitted: boolean])[]) {

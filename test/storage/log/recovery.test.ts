@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { type Disk, DiskError } from '../../../src/platform/ports.ts';
-import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
-import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { type Disk, DiskError } from '../../../src/core/platform/ports.ts';
+import { splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
+import { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

@@ -1,7 +1,7 @@
 /** `retention.bytes` on partitions that are smaller than `segment.bytes`. */
 import { describe, expect, test, vi } from 'vitest';
-import type { LogConfig } from '../../../src/storage/log/log-config.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { LogConfig } from '../../../src/core/storage/log/log-config.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { MemoryTier } from './memory-tier.ts';
 import { type BatchOptions, batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 

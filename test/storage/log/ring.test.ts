@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Ring } from '../../../src/storage/log/reading/ring.ts';
+import { Ring } from '../../../src/core/storage/log/reading/ring.ts';
 
 test('a ring behaves like an array, while it grows, wraps and shrinks', () => {
   const run = fc.tuple(fc.constantFrom('push', 'unshift', 'pop', 'shift'), fc.integer({ min: 1, max: 200 }));

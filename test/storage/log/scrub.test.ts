@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { batch, PARTITION_DIR, TestNode } from './support.ts';
 
 const ROTTEN = `${PARTITION_DIR}/00000000000000000001.log`;

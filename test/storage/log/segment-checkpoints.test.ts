@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
-import { decodeSegmentCheckpoint } from '../../../src/storage/log/checkpoints/segment-checkpoint.ts';
+import { crc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
+import { decodeSegmentCheckpoint } from '../../../src/core/storage/log/checkpoints/segment-checkpoint.ts';
 import {
   CHECKPOINT_CYCLE_MS,
   CHECKPOINTS_PER_CYCLE_MAX,
-} from '../../../src/storage/log/checkpoints/segment-checkpointer.ts';
-import type { LogConfig, LogLimits } from '../../../src/storage/log/log-config.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { SegmentIndex } from '../../../src/storage/log/segments/segment-index.ts';
+} from '../../../src/core/storage/log/checkpoints/segment-checkpointer.ts';
+import type { LogConfig, LogLimits } from '../../../src/core/storage/log/log-config.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { SegmentIndex } from '../../../src/core/storage/log/segments/segment-index.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/${'0'.repeat(20)}.log`;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { SegmentIndex } from '../../../src/storage/log/segments/segment-index.ts';
+import { SegmentIndex } from '../../../src/core/storage/log/segments/segment-index.ts';
 
 interface Placed {
   baseOffset: number;

@@ -1,13 +1,13 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32c } from '../../../src/protocol/bytes/crc32c.ts';
-import { stampBatch, stampMaxTimestamp } from '../../../src/protocol/records/record-batch.ts';
+import { crc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
+import { stampBatch, stampMaxTimestamp } from '../../../src/core/protocol/records/record-batch.ts';
 import {
   readFooter,
   readSegmentObject,
   verifySegmentObject,
-} from '../../../src/storage/log/segment-object/reader.ts';
-import { writeSegmentObject } from '../../../src/storage/log/segment-object/writer.ts';
+} from '../../../src/core/storage/log/segment-object/reader.ts';
+import { writeSegmentObject } from '../../../src/core/storage/log/segment-object/writer.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 import { batchesAt, storeSegment } from '../object-store/segments.ts';
 import { batch } from './support.ts';

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { Slabs } from '../../../src/platform/slabs.ts';
-import { SharedReads } from '../../../src/storage/log/reading/shared-reads.ts';
-import { Segment } from '../../../src/storage/log/segments/segment.ts';
+import { Slabs } from '../../../src/core/platform/slabs.ts';
+import { SharedReads } from '../../../src/core/storage/log/reading/shared-reads.ts';
+import { Segment } from '../../../src/core/storage/log/segments/segment.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;

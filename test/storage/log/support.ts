@@ -2,13 +2,13 @@
 
 import type { SimNode } from '../../../chaos/sim/node.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { COMPRESSION, type CompressionId } from '../../../src/protocol/codecs/compression.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../../src/storage/log/log-config.ts';
-import { LogDirectory, type LogPolicy } from '../../../src/storage/log/log-directory.ts';
-import type { FetchedRecords } from '../../../src/storage/log/log-state.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { COMPRESSION, type CompressionId } from '../../../src/core/protocol/codecs/compression.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../../src/core/storage/log/log-config.ts';
+import { LogDirectory, type LogPolicy } from '../../../src/core/storage/log/log-directory.ts';
+import type { FetchedRecords } from '../../../src/core/storage/log/log-state.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 
 export const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';
 export const PARTITION_DIR = `/data/log/${TOPIC}-0`;

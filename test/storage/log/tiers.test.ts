@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { LogConfig } from '../../../src/storage/log/log-config.ts';
-import { countRecords } from '../../../src/storage/log/reading/record-count.ts';
+import type { LogConfig } from '../../../src/core/storage/log/log-config.ts';
+import { countRecords } from '../../../src/core/storage/log/reading/record-count.ts';
 import { MemoryTier, TIERING } from './memory-tier.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 

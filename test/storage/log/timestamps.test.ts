@@ -1,19 +1,19 @@
 /** Retention and timestamp lookups must work even if producers send wrong timestamps. */
 
 import { beforeAll, describe, expect, test } from 'vitest';
-import { writeInt64 } from '../../../src/protocol/bytes/bytes.ts';
+import { writeInt64 } from '../../../src/core/protocol/bytes/bytes.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCodec,
   setCodecLoader,
-} from '../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
-import { FIELD, stampProducer } from '../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import type { LogConfig } from '../../../src/storage/log/log-config.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { SegmentIndex } from '../../../src/storage/log/segments/segment-index.ts';
+} from '../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
+import { FIELD, stampProducer } from '../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import type { LogConfig } from '../../../src/core/storage/log/log-config.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import { SegmentIndex } from '../../../src/core/storage/log/segments/segment-index.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const HOUR_MS = 3_600_000;

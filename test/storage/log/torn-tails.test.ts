@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { blockEnd, holesIn, pad } from '../../../src/platform/disk/blocks.ts';
-import { FIELD, readBatchHeader, stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { decodeFile, encodeFrame, frameBytes } from '../../../src/storage/log/journal/frames.ts';
+import { blockEnd, holesIn, pad } from '../../../src/core/platform/disk/blocks.ts';
+import { FIELD, readBatchHeader, stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeFile, encodeFrame, frameBytes } from '../../../src/core/storage/log/journal/frames.ts';
 import {
   classifyCorruption,
   hasUnwrittenSector,
   scanBatches,
-} from '../../../src/storage/log/recovery/batch-scan.ts';
-import { inspectCorruption } from '../../../src/storage/log/segments/segment-scan.ts';
+} from '../../../src/core/storage/log/recovery/batch-scan.ts';
+import { inspectCorruption } from '../../../src/core/storage/log/segments/segment-scan.ts';
 import {
   ALIGNMENTS,
   flips,

@@ -4,10 +4,10 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { readBatchHeader } from '../../../src/protocol/records/record-batch.ts';
-import { encodeMarker, readMarker } from '../../../src/protocol/records/transaction-marker.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import type { SentMarker } from '../../../src/storage/log/producers/producer-states.ts';
+import { readBatchHeader } from '../../../src/core/protocol/records/record-batch.ts';
+import { encodeMarker, readMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
+import type { SentMarker } from '../../../src/core/storage/log/producers/producer-states.ts';
 import { type BatchOptions, batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const EPOCH = 1;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { runs } from '../../runs.ts';
 import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 

@@ -1,10 +1,10 @@
 /** A log deletes by age only while the time is agreed, and outlives the dates that a wrong clock has left. */
 
 import { expect, test, vi } from 'vitest';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import type { LogConfig } from '../../../src/storage/log/log-config.ts';
-import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
-import { AgedOffsets } from '../../../src/storage/log/retention/aged-offsets.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import type { LogConfig } from '../../../src/core/storage/log/log-config.ts';
+import { LogDirectory } from '../../../src/core/storage/log/log-directory.ts';
+import { AgedOffsets } from '../../../src/core/storage/log/retention/aged-offsets.ts';
 import { AgreedClock, DAY_MS, START_MS, YEAR_MS } from '../../platform/support/agreed-clock.ts';
 import { type BatchOptions, batch, TestNode, TOPIC } from './support.ts';
 

@@ -1,7 +1,7 @@
 /** The behaviour that every object store must have. */
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
-import type { ObjectStore } from '../../../src/storage/object-store/object-store.ts';
+import type { ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';
 
 export const MIB = 1024 * 1024;
 

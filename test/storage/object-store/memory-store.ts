@@ -7,7 +7,7 @@ import {
   type ObjectStore,
   objectNotFound,
   type StoreRequestOptions,
-} from '../../../src/storage/object-store/object-store.ts';
+} from '../../../src/core/storage/object-store/object-store.ts';
 
 interface Request {
   readonly operation: 'put' | 'get' | 'list' | 'delete';

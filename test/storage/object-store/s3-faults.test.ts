@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import * as sdk from '@aws-sdk/client-s3';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Timers } from '../../../src/platform/ports.ts';
-import type { StoreSettings } from '../../../src/storage/object-store/location.ts';
-import { ArchivedObjectError } from '../../../src/storage/object-store/object-store.ts';
-import { S3Store } from '../../../src/storage/object-store/s3-store.ts';
+import type { Timers } from '../../../src/core/platform/ports.ts';
+import type { StoreSettings } from '../../../src/core/storage/object-store/location.ts';
+import { ArchivedObjectError } from '../../../src/core/storage/object-store/object-store.ts';
+import { S3Store } from '../../../src/core/storage/object-store/s3-store.ts';
 import { MIB, namesIn } from './contract.ts';
 
 const BODY = Uint8Array.of(1, 2, 3, 4);

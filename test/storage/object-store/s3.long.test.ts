@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { StoreSettings } from '../../../src/storage/object-store/location.ts';
-import { openObjectStore } from '../../../src/storage/object-store/open.ts';
+import type { StoreSettings } from '../../../src/core/storage/object-store/location.ts';
+import { openObjectStore } from '../../../src/core/storage/object-store/open.ts';
 import { hasS3, S3 } from '../../counterparts/s3.ts';
 import { MIB, storeContract } from './contract.ts';
 

@@ -1,7 +1,7 @@
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import type { SegmentState } from '../../../src/storage/log/segment-object/footer.ts';
-import { type WrittenSegment, writeSegmentObject } from '../../../src/storage/log/segment-object/writer.ts';
-import type { ObjectStore } from '../../../src/storage/object-store/object-store.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import type { SegmentState } from '../../../src/core/storage/log/segment-object/footer.ts';
+import { type WrittenSegment, writeSegmentObject } from '../../../src/core/storage/log/segment-object/writer.ts';
+import type { ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';
 import { batch } from '../log/support.ts';
 
 /** Builds contiguous batches of two records, one batch for each timestamp. */

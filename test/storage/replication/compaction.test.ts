@@ -2,9 +2,9 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { RecordBatchBuilder } from '../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 import { SimCluster } from './support/sim-cluster.ts';
 
 const encoder = new TextEncoder();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { COPIES_MAX, CopyThrottle } from '../../../src/storage/replication/copy-throttle.ts';
+import { COPIES_MAX, CopyThrottle } from '../../../src/core/storage/replication/copy-throttle.ts';
 
 test('the next fetch is delayed until the copied bytes are within the rate limit', () => {
   const throttle = new CopyThrottle(() => 1000);

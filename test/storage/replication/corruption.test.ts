@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE, errorDefinition } from '../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE, errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
 import { SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 /** Flips a bit in the first record of a broker's log. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
 import { batch, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 const LIMITS = { replicaLagTimeMaxMs: 500 };

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import {
   findDivergence,
   mustStartOver,
   truncationOffset,
-} from '../../../src/storage/replication/divergence.ts';
+} from '../../../src/core/storage/replication/divergence.ts';
 import {
   type FetchedPartition,
   PartitionFollowerCore,
-} from '../../../src/storage/replication/partition-follower-core.ts';
+} from '../../../src/core/storage/replication/partition-follower-core.ts';
 import { ModelLog } from './support/model-log.ts';
 
 /** Fetches until the follower's log matches the leader's. Returns the number of fetches. */

@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { FetchLinger } from '../../../src/storage/replication/fetch-linger.ts';
+import { FetchLinger } from '../../../src/core/storage/replication/fetch-linger.ts';
 import { batch, errorOf, SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const SYNC_MS = 8;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import type { FetchRequest } from '../../../src/protocol/messages/fetch.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import type { FetchRequest } from '../../../src/core/protocol/messages/fetch.ts';
 import { SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const LIMITS = { replicaLagTimeMaxMs: 500, fetchWaitMsMax: 200 };

@@ -1,8 +1,8 @@
 /** Followers send only the partitions that changed, and the leader watches the rest. */
 
 import { describe, expect, test } from 'vitest';
-import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
-import { NEW_SESSION } from '../../../src/storage/replication/follower-session.ts';
+import type { FetchRequest, FetchResponse } from '../../../src/core/protocol/messages/fetch.ts';
+import { NEW_SESSION } from '../../../src/core/storage/replication/follower-session.ts';
 import { batch, errorOf, fetchRequest, partitionIn, SimCluster } from './support/sim-cluster.ts';
 
 const requestedIn = ({ topics }: FetchRequest) =>

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../src/protocol/errors/errors.ts';
-import { PartitionLeaderCore } from '../../../src/storage/replication/partition-leader-core.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { PartitionLeaderCore } from '../../../src/core/storage/replication/partition-leader-core.ts';
 import { ModelLog } from './support/model-log.ts';
 import { LIMITS } from './support/replication-sim.ts';
 

@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
-import type { PartitionFollower } from '../../../src/storage/replication/partition-follower.ts';
-import { ReplicaFetcher } from '../../../src/storage/replication/replica-fetcher.ts';
-import { DEFAULT_REPLICATION_LIMITS } from '../../../src/storage/replication/types.ts';
+import type { FetchRequest, FetchResponse } from '../../../src/core/protocol/messages/fetch.ts';
+import type { PartitionFollower } from '../../../src/core/storage/replication/partition-follower.ts';
+import { ReplicaFetcher } from '../../../src/core/storage/replication/replica-fetcher.ts';
+import { DEFAULT_REPLICATION_LIMITS } from '../../../src/core/storage/replication/types.ts';
 
 /**
  * Creates a fetcher and records the partitions in each of its requests. The first response contains a record

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
-import type { FetchRequest } from '../../../src/protocol/messages/fetch.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import type { FetchRequest } from '../../../src/core/protocol/messages/fetch.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { MemoryTier, TIERING } from '../log/memory-tier.ts';
 import {
   batch,

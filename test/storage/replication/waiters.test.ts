@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { AckQueue, type WaitOutcome } from '../../../src/storage/replication/waiters.ts';
+import { AckQueue, type WaitOutcome } from '../../../src/core/storage/replication/waiters.ts';
 
 function setUp() {
   const world = new SimWorld({ seed: 1 });

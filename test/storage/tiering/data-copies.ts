@@ -1,5 +1,5 @@
 import type { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
-import { makeDirectory } from '../../../src/storage/log/files/file-helpers.ts';
+import { makeDirectory } from '../../../src/core/storage/log/files/file-helpers.ts';
 
 type Member = SimCluster['nodes'][number];
 type Files = ReadonlyMap<string, Uint8Array>;

@@ -4,8 +4,8 @@ import {
   EMPTY_REMOTE_LOG,
   type RemoteContent,
   type RemoteEntry,
-} from '../../../src/cluster/metadata/sections/remote-logs.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/cluster/metadata/snapshot.ts';
+} from '../../../src/core/cluster/metadata/sections/remote-logs.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import {
   isReferenced,
@@ -17,8 +17,8 @@ import {
   trimmed,
   withoutDeleted,
   withSegment,
-} from '../../../src/storage/tiering/entry-tree.ts';
-import { Manifests } from '../../../src/storage/tiering/manifests.ts';
+} from '../../../src/core/storage/tiering/entry-tree.ts';
+import { Manifests } from '../../../src/core/storage/tiering/manifests.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 
 /** A remote tier, and the flat list of all segments that it ever had. */

@@ -2,23 +2,23 @@
 
 import { expect, test, vi } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { Draft } from '../../../src/cluster/controller/draft.ts';
+import { Draft } from '../../../src/core/cluster/controller/draft.ts';
 import {
   alterRemoteLog,
   checkTieringConfigs,
   dropRemoteLogsIfDisabled,
-} from '../../../src/cluster/controller/partitions/remote-logs.ts';
-import { configRecord } from '../../../src/cluster/controller/topics/topic-configs.ts';
-import type { MetadataImage, TopicImage } from '../../../src/cluster/metadata/image.ts';
+} from '../../../src/core/cluster/controller/partitions/remote-logs.ts';
+import { configRecord } from '../../../src/core/cluster/controller/topics/topic-configs.ts';
+import type { MetadataImage, TopicImage } from '../../../src/core/cluster/metadata/image.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { errorDefinition } from '../../../src/protocol/errors/errors.ts';
-import type { AlterRemoteLogRequest } from '../../../src/protocol/messages/alter-remote-log.ts';
-import { limits } from '../../../src/server/config/limits-config.ts';
-import { TieringContext, type TieringHost } from '../../../src/storage/tiering/context.ts';
-import { nameOf, prefixOf } from '../../../src/storage/tiering/object-names.ts';
-import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';
-import { RemoteLog } from '../../../src/storage/tiering/remote-log.ts';
-import { Sweeper } from '../../../src/storage/tiering/sweeper.ts';
+import { errorDefinition } from '../../../src/core/protocol/errors/errors.ts';
+import type { AlterRemoteLogRequest } from '../../../src/core/protocol/messages/alter-remote-log.ts';
+import { limits } from '../../../src/core/server/config/limits-config.ts';
+import { TieringContext, type TieringHost } from '../../../src/core/storage/tiering/context.ts';
+import { nameOf, prefixOf } from '../../../src/core/storage/tiering/object-names.ts';
+import { RemoteReader } from '../../../src/core/storage/tiering/read/remote-reader.ts';
+import { RemoteLog } from '../../../src/core/storage/tiering/remote-log.ts';
+import { Sweeper } from '../../../src/core/storage/tiering/sweeper.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 
 const topicId = 'A'.repeat(22);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { AlterShareGroupOffsets } from '../../../src/protocol/messages/alter-share-group-offsets.ts';
+import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
 import { range, tieredTopic } from './tiered-topic.ts';
 
 type Tiered = Awaited<ReturnType<typeof tieredTopic>>;

@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { stampBatch } from '../../../src/protocol/records/record-batch.ts';
-import { ObjectStoreError } from '../../../src/storage/object-store/object-store.ts';
-import { ReadCache } from '../../../src/storage/tiering/read/read-cache.ts';
-import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
+import { ObjectStoreError } from '../../../src/core/storage/object-store/object-store.ts';
+import { ReadCache } from '../../../src/core/storage/tiering/read/read-cache.ts';
+import { RemoteReader } from '../../../src/core/storage/tiering/read/remote-reader.ts';
 import { batch, valuesIn } from '../log/support.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 import { batchesAt, storeSegment } from '../object-store/segments.ts';

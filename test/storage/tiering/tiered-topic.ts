@@ -3,12 +3,12 @@
 import '../../../src/client/admin/operations.ts';
 import { expect } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import type { MetadataImage } from '../../../src/cluster/metadata/image.ts';
-import { remoteLogIn } from '../../../src/cluster/metadata/sections/remote-logs.ts';
-import { splitBatches } from '../../../src/protocol/records/record-batch.ts';
-import { decodeRecords } from '../../../src/protocol/records/record-decoder.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
-import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { remoteLogIn } from '../../../src/core/cluster/metadata/sections/remote-logs.ts';
+import { splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { simulated } from '../../client/support/simulated.ts';
 
 export const range = (from: number, to: number): number[] =>

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import { UPLOAD_RATE } from '../../../src/cluster/metadata/broker-configs.ts';
-import { PrometheusMeter } from '../../../src/platform/metrics/prometheus.ts';
-import { RemoteReader } from '../../../src/storage/tiering/read/remote-reader.ts';
+import { UPLOAD_RATE } from '../../../src/core/cluster/metadata/broker-configs.ts';
+import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
+import { RemoteReader } from '../../../src/core/storage/tiering/read/remote-reader.ts';
 import { range, tieredTopic } from './tiered-topic.ts';
 
 test('a segment costs one put, and everything is readable through manifests after a restart', async () => {

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
 import { test } from 'vitest';
-import { packRow, unpackRow } from '../../../src/storage/trees/row-codec.ts';
+import { packRow, unpackRow } from '../../../src/queues/trees/row-codec.ts';
 
 test('a row is read back exactly', () => {
   const text = fc

@@ -1,7 +1,7 @@
-import { nodeRandom } from '../../../src/platform/crypto/random.ts';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
-import { PageCache } from '../../../src/storage/trees/page-cache.ts';
-import { TreeStore, type TreeStoreOptions } from '../../../src/storage/trees/tree-store.ts';
+import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
+import { PageCache } from '../../../src/queues/trees/page-cache.ts';
+import { TreeStore, type TreeStoreOptions } from '../../../src/queues/trees/tree-store.ts';
 
 /** Returns a store in `/`, whose cache keeps no clean page. */
 export const newTrees = (options: Partial<TreeStoreOptions> = {}) =>

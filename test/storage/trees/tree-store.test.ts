@@ -4,11 +4,11 @@ import { setImmediate } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import { MemoryDisk } from '../../../src/platform/disk/memory-disk.ts';
-import { DiskError } from '../../../src/platform/ports.ts';
-import { PAGE_BYTES, Page } from '../../../src/storage/trees/page.ts';
-import { PageCache } from '../../../src/storage/trees/page-cache.ts';
-import { StoreClosedError } from '../../../src/storage/trees/page-file.ts';
+import { MemoryDisk } from '../../../src/core/platform/disk/memory-disk.ts';
+import { DiskError } from '../../../src/core/platform/ports.ts';
+import { PAGE_BYTES, Page } from '../../../src/queues/trees/page.ts';
+import { PageCache } from '../../../src/queues/trees/page-cache.ts';
+import { StoreClosedError } from '../../../src/queues/trees/page-file.ts';
 import { newTrees } from './support.ts';
 
 const SEEDS = Array.from({ length: Number(process.env.FUZZ_SEEDS ?? 4) }, (_, at) => at + 1);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { count, json, max, tumbling } from '../../../src/streams/index.ts';
-import '../../../src/client/live/live-client.ts';
+import '../../../src/live/client/live-client.ts';
 import { setUp } from '../runtime/support.ts';
 
 test('client.table follows the windows of one key, which the wall clock closes', async () => {

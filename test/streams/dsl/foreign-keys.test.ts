@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { text } from '../../../src/client/serde.ts';
+import { text } from '../../../src/core/client/serde.ts';
 import { json, type StreamsBuilder, TestDriver } from '../../../src/streams/index.ts';
 import type { RawRecord } from '../../../src/streams/topology/types.ts';
 import { tasksOf } from './tasks.ts';

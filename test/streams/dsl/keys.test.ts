@@ -3,8 +3,8 @@
 import { create } from '@bufbuild/protobuf';
 import { FieldDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { expect, expectTypeOf, test } from 'vitest';
-import { bytes, json, type Serde, string } from '../../../src/client/serde.ts';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { bytes, json, type Serde, string } from '../../../src/core/client/serde.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { parseAvro } from '../../../src/schemas/registry/formats/avro/parse.ts';
 import { readerOf } from '../../../src/schemas/serdes/avro/reader.ts';
 import { writerOf } from '../../../src/schemas/serdes/avro/writer.ts';

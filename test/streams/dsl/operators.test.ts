@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { bytes, string } from '../../../src/client/serde.ts';
+import { bytes, string } from '../../../src/core/client/serde.ts';
 import {
   collect,
   count,

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { InvariantError } from '../../../src/platform/assert.ts';
+import { InvariantError } from '../../../src/core/platform/assert.ts';
 import {
   collect,
   count,

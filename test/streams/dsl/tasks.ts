@@ -1,6 +1,6 @@
 /** Runs the tasks of a topology by hand, for tests that choose the order of delivery or interrupt a task. */
 
-import { text } from '../../../src/client/serde.ts';
+import { text } from '../../../src/core/client/serde.ts';
 import { topologyOf } from '../../../src/streams/dsl/builder.ts';
 import { StreamsBuilder } from '../../../src/streams/index.ts';
 import { MemoryBackend, MemoryBudget } from '../../../src/streams/state/backend.ts';

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, test } from 'vitest';
-import { json } from '../../../src/client/serde.ts';
+import { json } from '../../../src/core/client/serde.ts';
 import { topologyOf } from '../../../src/streams/dsl/builder.ts';
 import {
   collect,

@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { buildSync } from 'esbuild';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import * as currentClient from '../../../src/client/index.ts';
 import * as currentStreams from '../../../src/streams/index.ts';
 import { setUp } from '../runtime/support.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
-import { progressTopicOf } from '../../../src/protocol/reading/progress.ts';
+import { progressTopicOf } from '../../../src/core/protocol/reading/progress.ts';
 import { type StreamsApp, type StreamsOptions, sum } from '../../../src/streams/index.ts';
 import { setUp } from './support.ts';
 

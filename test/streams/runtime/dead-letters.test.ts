@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { text } from '../../../src/client/index.ts';
-import { KafkaError } from '../../../src/protocol/errors/errors.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { ProcessingError, type StreamsApp } from '../../../src/streams/index.ts';
 import { DeadLetters } from '../../../src/streams/runtime/dead-letters.ts';
 import { setUp } from './support.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import {
   count,
   json,

@@ -1,7 +1,7 @@
 /** The partitions that records come from and go to, and the keys that are restored by another process. */
 
 import { expect, test } from 'vitest';
-import { partitionOfKey } from '../../../src/protocol/keys/murmur2.ts';
+import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { count, json, type StreamsApp, string, tumbling } from '../../../src/streams/index.ts';
 import { setUp } from './support.ts';
 

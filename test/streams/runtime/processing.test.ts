@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from 'vitest';
 import { text } from '../../../src/client/index.ts';
-import { sleep } from '../../../src/platform/time/retry.ts';
+import { sleep } from '../../../src/core/platform/time/retry.ts';
 import { count, json, type StreamsApp, streams, tumbling } from '../../../src/streams/index.ts';
 import { counting, each, KEYS, setUp } from './support.ts';
 

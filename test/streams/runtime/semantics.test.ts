@@ -1,7 +1,7 @@
 /** An application keeps its semantics until the option changes them. The long tests in released/ run the old releases. */
 
 import { expect, test } from 'vitest';
-import { lastSemanticsOf } from '../../../src/client/admin/streams-semantics.ts';
+import { lastSemanticsOf } from '../../../src/streams/admin/streams-semantics.ts';
 import * as library from '../../../src/streams/index.ts';
 import { examplesIn, RESULTS } from '../released/examples.ts';
 

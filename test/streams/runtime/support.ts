@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import { string } from '../../../src/client/index.ts';
-import type { NodeConfigInput } from '../../../src/server/config/config.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import {
   count,
   type QueryHandler,

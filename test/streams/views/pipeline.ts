@@ -5,7 +5,7 @@ import { json, OdradekLive, type Table } from '../../../src/client/live/node.ts'
 import type { Odradek } from '../../../src/client/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import { removeSource, type SourceConfig, source } from '../../../src/connectors/sources/index.ts';
-import { createLogger } from '../../../src/platform/logging/logger.ts';
+import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import { streams } from '../../../src/streams/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { PATIENCE } from '../../patience.ts';

@@ -1,7 +1,7 @@
 import { afterEach } from 'vitest';
-import { createLogger } from '../../../src/platform/logging/logger.ts';
-import type { CloseReason, Connection, ListenOptions } from '../../../src/platform/ports.ts';
-import { WsNetwork } from '../../../src/transport/websocket/ws-network.ts';
+import { createLogger } from '../../../src/core/platform/logging/logger.ts';
+import type { CloseReason, Connection, ListenOptions } from '../../../src/core/platform/ports.ts';
+import { WsNetwork } from '../../../src/core/transport/websocket/ws-network.ts';
 
 /** Sets up echo servers for a test file. All `cleanups` run after each test. */
 export function echoServers() {

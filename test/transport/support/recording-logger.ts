@@ -1,4 +1,4 @@
-import type { Logger } from '../../../src/platform/ports.ts';
+import type { Logger } from '../../../src/core/platform/ports.ts';
 
 export interface LogLine {
   readonly level: 'debug' | 'info' | 'warn' | 'error';

@@ -6,7 +6,7 @@ import { parquetHeader } from 'hyparquet/src/column.js';
 import { DEFAULT_PARSERS } from 'hyparquet/src/convert.js';
 import { getMaxDefinitionLevel } from 'hyparquet/src/schema.js';
 import type { ColumnDecoder } from 'hyparquet/src/types.js';
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import type { Scalar } from '../../../values/value.ts';
 import { checkBlockBytes } from '../binary-blocks.ts';
 import { dataPage, dictionaryValues, type Page, readerOf } from './page.ts';

@@ -6,7 +6,7 @@ import { decompressPage, readDataPage } from 'hyparquet/src/datapage.js';
 import { getMaxDefinitionLevel, getMaxRepetitionLevel } from 'hyparquet/src/schema.js';
 import { readVarInt } from 'hyparquet/src/thrift.js';
 import type { ColumnDecoder } from 'hyparquet/src/types.js';
-import { lz4BlockLength, lz4DecodeBlock } from '../../../protocol/codecs/lz4-block.ts';
+import { lz4BlockLength, lz4DecodeBlock } from '../../../core/protocol/codecs/lz4-block.ts';
 import { asBuffer } from '../../record-json.ts';
 import { unzstd } from '../binary-blocks.ts';
 import type { Physical } from './scalars.ts';

@@ -12,7 +12,7 @@ import {
   parquetSchema,
   type SchemaTree,
 } from 'hyparquet';
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import type { Value } from '../../../values/value.ts';
 import { asBuffer } from '../../record-json.ts';
 import { ROWS_PER_BATCH } from '../binary-blocks.ts';

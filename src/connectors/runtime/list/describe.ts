@@ -1,14 +1,14 @@
 /** Derives the state of each kind of connector from what it keeps in the cluster. */
 
-import type { MirrorStatus } from '../../../client/admin/operation-types.ts';
-import type { CommittedOffset } from '../../../client/admin/types.ts';
+import type { MirrorStatus } from '../../../core/client/admin/operation-types.ts';
+import type { CommittedOffset } from '../../../core/client/admin/types.ts';
 import {
   deferredOf,
   FAILURE_PREFIX,
   pauseOf,
   WRITTEN_SUFFIX,
   withoutPause,
-} from '../../../client/sink-commits.ts';
+} from '../../../core/client/sink-commits.ts';
 import {
   type Gap,
   type OutboxStatus,

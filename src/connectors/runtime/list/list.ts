@@ -3,12 +3,12 @@
  * in the controller. It uses only the reader's own permissions, and also runs in browsers.
  */
 
-import type { CommittedOffset, GroupListing } from '../../../client/admin/types.ts';
+import type { CommittedOffset, GroupListing } from '../../../core/client/admin/types.ts';
 import type { Admin, OdradekClient } from '../../../client/index.ts';
-import { string } from '../../../client/serde.ts';
-import { isSinkCommit } from '../../../client/sink-commits.ts';
-import { asError } from '../../../platform/as-error.ts';
-import { countOffsets } from '../../../protocol/recovery/offset-gaps.ts';
+import { string } from '../../../core/client/serde.ts';
+import { isSinkCommit } from '../../../core/client/sink-commits.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { countOffsets } from '../../../core/protocol/recovery/offset-gaps.ts';
 import { parseStatus, STATUS_KEY } from '../status.ts';
 import { type Connector, problemOf } from './connector.ts';
 import { mirrorOf, SILENCE_MS_MAX, sinkOf, sourceOf, unknownSource } from './describe.ts';

@@ -1,4 +1,4 @@
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 import { AccessDenied } from './write-once-store.ts';
 

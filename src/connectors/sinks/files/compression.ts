@@ -1,5 +1,5 @@
 import { createGzip } from 'node:zlib';
-import { COMPRESSION, codecOf, loadCompressor } from '../../../protocol/codecs/compression.ts';
+import { COMPRESSION, codecOf, loadCompressor } from '../../../core/protocol/codecs/compression.ts';
 import { ScratchFile } from './scratch-file.ts';
 
 export const COMPRESSIONS = ['gzip', 'zstd', 'none'] as const;

@@ -3,7 +3,7 @@
  * the sink reads this metadata to find the offset at which to resume.
  */
 
-import { NEXT_FILE_PREFIX } from '../../../client/sink-commits.ts';
+import { NEXT_FILE_PREFIX } from '../../../core/client/sink-commits.ts';
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
 import type { Directory } from './format.ts';

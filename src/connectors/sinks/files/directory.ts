@@ -3,8 +3,8 @@
  * or legacy) as the directory's first file, so that query engines can read all files together.
  */
 
-import type { Logger } from '../../../platform/ports.ts';
-import { checkPeer } from '../../../platform/process/peers.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
+import { checkPeer } from '../../../core/platform/process/peers.ts';
 import { peerImportError } from '../../runtime/errors.ts';
 import type { SinkRecord } from '../store.ts';
 import { hasLogicalTypes } from './contents.ts';

@@ -3,7 +3,7 @@
  * delivery requires both, and some stores silently provide neither.
  */
 
-import type { Logger } from '../../../platform/ports.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { pathIn } from './names.ts';
 import { ScratchFile } from './scratch-file.ts';

@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { checkPeer } from '../../../platform/process/peers.ts';
+import { checkPeer } from '../../../core/platform/process/peers.ts';
 import { peerImportError } from '../../runtime/errors.ts';
 import { kindOf } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';

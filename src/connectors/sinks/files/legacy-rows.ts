@@ -3,7 +3,7 @@
  * releases.
  */
 
-import type { Logger } from '../../../platform/ports.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { integerOf, isNumeric, NumberLiteral } from '../../../values/numbers.ts';
 import { type Fields, isFields, type Value } from '../../../values/value.ts';

@@ -5,8 +5,8 @@
  */
 
 import type { Deserializer } from '../../../client/node.ts';
-import { forClient } from '../../../client/serde.ts';
-import { asError } from '../../../platform/as-error.ts';
+import { forClient } from '../../../core/client/serde.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { ANY } from '../../../values/type.ts';
 import { DEPTH_MAX, type Value } from '../../../values/value.ts';

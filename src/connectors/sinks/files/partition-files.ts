@@ -1,7 +1,7 @@
 /** Writes the files of one partition. One file is filled while the previous one may still be uploading. */
 
-import { assert } from '../../../platform/assert.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { assert } from '../../../core/platform/assert.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { ValueError } from '../../../values/errors.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../store.ts';
 import { announcedIn, announcementOf, contentsOf, metadataOf } from './contents.ts';

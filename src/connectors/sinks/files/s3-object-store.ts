@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import type { S3Client } from '@aws-sdk/client-s3';
-import { asError } from '../../../platform/as-error.ts';
-import type { StoreSettings } from '../../../storage/object-store/location.ts';
-import { createS3Client, type S3Sdk } from '../../../storage/object-store/s3-client.ts';
-import { describeFailure, isMisconfigured, statusOf } from '../../../storage/object-store/s3-errors.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { StoreSettings } from '../../../core/storage/object-store/location.ts';
+import { createS3Client, type S3Sdk } from '../../../core/storage/object-store/s3-client.ts';
+import { describeFailure, isMisconfigured, statusOf } from '../../../core/storage/object-store/s3-errors.ts';
 import { SinkError } from '../errors.ts';
 import { bucketRequester, type Rejection } from './bucket.ts';
 import type { ScratchFile } from './scratch-file.ts';

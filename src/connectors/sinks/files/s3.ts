@@ -1,6 +1,6 @@
 import * as z from 'zod';
-import { checkPeer } from '../../../platform/process/peers.ts';
-import { ENCRYPTIONS } from '../../../storage/object-store/location.ts';
+import { checkPeer } from '../../../core/platform/process/peers.ts';
+import { ENCRYPTIONS } from '../../../core/storage/object-store/location.ts';
 import { peerImportError } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';

@@ -3,8 +3,8 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { asError } from '../../../platform/as-error.ts';
-import { nodeRandom } from '../../../platform/crypto/random.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { nodeRandom } from '../../../core/platform/crypto/random.ts';
 import { SinkError } from '../errors.ts';
 
 /**

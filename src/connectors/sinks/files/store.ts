@@ -3,7 +3,7 @@
  * atomically and only if no other process has written the same records (see `partition-files.ts`).
  */
 
-import type { Logger } from '../../../platform/ports.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
 import type { CopiedTopic, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { directoryOf, parquetLibrary } from './directory.ts';
 import { checkExclusiveCreate, PROBE } from './exclusive-create.ts';

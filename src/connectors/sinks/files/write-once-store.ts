@@ -1,6 +1,6 @@
 /** The interface that S3, Google Cloud Storage and HDFS implement for the file sinks. */
 
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import { SinkError } from '../errors.ts';
 import type { ScratchFile } from './scratch-file.ts';
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
-import { asError } from '../../../platform/as-error.ts';
-import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
-import { checkPeer } from '../../../platform/process/peers.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { silentMeter } from '../../../core/platform/metrics/silent-meter.ts';
+import { checkPeer } from '../../../core/platform/process/peers.ts';
 import { peerImportError } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';

@@ -1,6 +1,6 @@
 /** Classifies OpenSearch responses as success, a rejected document, a retriable error or a fatal error. */
 
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
 /** The result of one operation in a bulk response. */

@@ -1,6 +1,6 @@
 import type { Client } from '@opensearch-project/opensearch';
-import { addTo } from '../../../client/grouping.ts';
-import type { Logger, Meter } from '../../../platform/ports.ts';
+import { addTo } from '../../../core/client/grouping.ts';
+import type { Logger, Meter } from '../../../core/platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { SINK_METRICS } from '../metrics.ts';
 import type { CopiedTopic, RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';

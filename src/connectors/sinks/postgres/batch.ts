@@ -1,6 +1,6 @@
 /** Groups records into the batch for one PostgreSQL transaction, and serializes their rows as JSON. */
 
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { shortened } from '../../runtime/records.ts';
 import type { RejectedRecord, SinkRecord } from '../store.ts';
 import { keyHashOf, type Layout, newerLayoutOf } from './copies.ts';

@@ -1,8 +1,8 @@
 /** Checks the database and the table of a sink before it runs. It changes nothing in them. */
 
-import { silentLogger } from '../../../client/cluster/rpc.ts';
-import { atMost } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { silentLogger } from '../../../core/client/cluster/rpc.ts';
+import { atMost } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { ClientFactory, loadPg } from '../../postgres/client-factory.ts';
 import { Database } from '../../postgres/database.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';

@@ -6,8 +6,8 @@
  */
 
 import type { TopicPartition } from '../../../client/node.ts';
-import type { Logger, Meter } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
+import type { Logger, Meter } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import type { Database } from '../../postgres/database.ts';
 import { EQUALS, operator, stringOf } from '../../postgres/names.ts';
 import { stateOf } from '../../postgres/sql-states.ts';

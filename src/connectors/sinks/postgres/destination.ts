@@ -7,8 +7,8 @@
  * The row precedes the first commit of the group, so it tells positions that are gone from those that were never needed.
  */
 
-import type { Logger } from '../../../platform/ports.ts';
-import { continuedEnd } from '../../../protocol/recovery/lineage.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
+import { continuedEnd } from '../../../core/protocol/recovery/lineage.ts';
 import type { Database } from '../../postgres/database.ts';
 import { EQUALS, operator, stringOf } from '../../postgres/names.ts';
 import { SinkError } from '../errors.ts';

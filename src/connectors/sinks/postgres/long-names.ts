@@ -3,7 +3,7 @@
  * result of the truncation depends on the database's encoding.
  */
 
-import type { Logger } from '../../../platform/ports.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
 import type { Database } from '../../postgres/database.ts';
 import { quoted } from '../../postgres/database.ts';
 import { EQUALS, stringOf } from '../../postgres/names.ts';

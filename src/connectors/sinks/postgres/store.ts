@@ -1,4 +1,4 @@
-import type { Logger, Meter } from '../../../platform/ports.ts';
+import type { Logger, Meter } from '../../../core/platform/ports.ts';
 import type { Database } from '../../postgres/database.ts';
 import { EQUALS, qualifiedType, stringOf } from '../../postgres/names.ts';
 import { faultOf, mayBeCausedByRecord, namesItsCause, reasonOf, stateOf } from '../../postgres/sql-states.ts';

@@ -1,6 +1,6 @@
 /** One table of a source, which is the unit of failure: its definition, its stored state, and what its topic lacks. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { excerpt } from '../../../values/json.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { TableSettings } from '../settings.ts';

@@ -1,7 +1,7 @@
 /** Polls the catalog, and brings the captured tables, their topics and their state in line with it. */
 
-import { asError } from '../../../platform/as-error.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
 import { fatalOf } from '../failures.ts';

@@ -1,6 +1,6 @@
 /** Reads a bounded number of rows and bytes from a table: the next chunk of a snapshot, or rows by their keys. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { quoted } from '../../postgres/database.ts';
 import { stringOf } from '../../postgres/names.ts';
 import type { SnapshotProgress } from '../state.ts';

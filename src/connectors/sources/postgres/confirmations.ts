@@ -3,12 +3,12 @@
  * cluster has them, or `walRetentionMs` until they are old enough.
  */
 
-import { asError } from '../../../platform/as-error.ts';
-import type { Sample } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
-import { DescribeStandbys } from '../../../protocol/messages/standby.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { Sample } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
+import { DescribeStandbys } from '../../../mirrors/protocol/messages/standby.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { Position } from '../state.ts';
 import type { SourceContext } from '../writer.ts';

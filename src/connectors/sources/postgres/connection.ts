@@ -4,7 +4,7 @@
  */
 
 import type { Client, ClientConfig, Query, QueryArrayConfig } from 'pg';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { announcedPidOf, ClientFactory, disconnect, loadPg } from '../../postgres/client-factory.ts';
 import { CATALOG_PATH, stringOf, WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import type { Settings } from '../settings.ts';

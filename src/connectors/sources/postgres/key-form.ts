@@ -1,7 +1,7 @@
 /** Identifies how the keys of a table are written, so that a sink is told about keys of an earlier form. */
 
 import { createHash } from 'node:crypto';
-import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import { OUTDATED_KEY_HEADER } from '../../../values/column-headers.ts';
 import type { Settings } from '../settings.ts';
 import type { TableState } from '../state.ts';

@@ -1,7 +1,7 @@
 /** The operations on a source that is not running. */
 
-import { sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { EQUALS } from '../../postgres/names.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';

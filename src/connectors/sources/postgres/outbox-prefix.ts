@@ -1,6 +1,6 @@
 /** Declares to applications which outbox messages the slot delivers, and reports those that no slot delivers. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { DEFAULT_PREFIX, PREFIX_PATTERN, parseMessage } from '../../outbox/message.ts';
 import { DECLARATION_START, declarationOf, rankOf, walRankOf } from '../../outbox/readers.ts';

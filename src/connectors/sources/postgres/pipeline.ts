@@ -1,10 +1,10 @@
 /** Writes the replication stream to the cluster, and decides when to commit and what to confirm. */
 
-import { asError } from '../../../platform/as-error.ts';
-import { assert } from '../../../platform/assert.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { backoffMs, sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { assert } from '../../../core/platform/assert.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { backoffMs, sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { OutboxRelay } from '../outbox-relay.ts';
 import type { SourceProgress } from '../progress.ts';

@@ -3,8 +3,8 @@
  * in session mode do. In transaction mode, the source's settings and locks would reach other clients.
  */
 
-import { sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { SourceError } from '../errors.ts';
 import type { Tuple } from './pgoutput.ts';

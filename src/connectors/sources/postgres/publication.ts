@@ -1,6 +1,6 @@
 /** Keeps the publication in line with the config, without ever publishing a table whose writes would then fail. */
 
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import type { Settings } from '../settings.ts';
 import type { SourceContext } from '../writer.ts';

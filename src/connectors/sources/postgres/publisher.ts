@@ -1,7 +1,7 @@
 /** Applies the changes of the publication one at a time, so that a locked table holds up no other. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { backoffMs } from '../../../platform/time/retry.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { backoffMs } from '../../../core/platform/time/retry.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import type { SourceContext } from '../writer.ts';
 import type { CapturedTables } from './captured-tables.ts';

@@ -1,11 +1,11 @@
 /** Reads a replication slot with backpressure, and keeps the connection alive while the reader is busy. */
 
 import type { Connection as Wire } from 'pg';
-import { ChangeSignal } from '../../../client/waiting.ts';
-import { asError } from '../../../platform/as-error.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { ChangeSignal } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
 import type { Settings } from '../settings.ts';

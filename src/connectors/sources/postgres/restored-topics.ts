@@ -3,8 +3,8 @@
  * reveals a restore. Replaying it into topics that are not from the same moment would repeat or skip changes.
  */
 
-import { lineageOf } from '../../../client/cluster/lineage.ts';
-import { progressTopicOf } from '../../../protocol/reading/progress.ts';
+import { lineageOf } from '../../../core/client/cluster/lineage.ts';
+import { progressTopicOf } from '../../../core/protocol/reading/progress.ts';
 import { SourceError } from '../errors.ts';
 import type { Retention } from '../state.ts';
 import type { StateStore } from '../state-store.ts';

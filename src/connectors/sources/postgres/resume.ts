@@ -1,8 +1,8 @@
 /** Brings the publication, the slot and the stored position in line at the start of a session. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { atMost } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { atMost } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { STATUS_INTERVAL_MS } from '../../runtime/status.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { Settings } from '../settings.ts';

@@ -1,7 +1,7 @@
 /** Writes the changes and rows of the captured tables, and records what it cannot write. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { excerpt } from '../../../values/json.ts';
 import { quoted } from '../../postgres/database.ts';

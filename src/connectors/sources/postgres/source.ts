@@ -1,10 +1,10 @@
 /** Runs one session after another. Each waits for its turn, fences its predecessors and resumes from their state. */
 
-import { abortable } from '../../../client/waiting.ts';
-import type { Sample } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { atMost, sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { abortable } from '../../../core/client/waiting.ts';
+import type { Sample } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { atMost, sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { SourceError } from '../errors.ts';
 import { fatalOf, isRecordRejection } from '../failures.ts';
 import { SOURCE_METRICS } from '../metrics.ts';

@@ -1,7 +1,7 @@
 /** Reports the stale tables and the progress of a source in its log, its metrics and its state topic. */
 
-import type { Sample } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
+import type { Sample } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import {
   type SourceStatus,
   STATUS_ENTRIES_MAX,

@@ -1,6 +1,6 @@
 /** Converts the rows and changes of one table to records, for one layout of its columns. It performs no I/O. */
 
-import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import {
   COLUMNS_HEADER,
   type Description,

@@ -3,10 +3,10 @@
  * a watermark in the WAL, at which its rows are written. docs/internals/sources.md has the argument.
  */
 
-import { nodeRandom } from '../../../platform/crypto/random.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { backoffMs, sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { nodeRandom } from '../../../core/platform/crypto/random.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { backoffMs, sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { WITH_CATALOG_PATH } from '../../postgres/names.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import { endOffsets } from '../../runtime/topic-offsets.ts';

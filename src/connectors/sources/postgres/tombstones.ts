@@ -1,7 +1,7 @@
 /** Deletes the keys whose rows are gone without a change for each: after a TRUNCATE, and after a repeated snapshot. */
 
-import { warnOfDefault } from '../../../platform/editions.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { warnOfDefault } from '../../../core/platform/editions.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { endOffsets, hasLostKeys } from '../../runtime/topic-offsets.ts';
 import { KeySweep, type StaleKey } from '../key-sweep.ts';
 import type { SourceProgress } from '../progress.ts';

@@ -1,10 +1,10 @@
 /** Moves the rows of the outbox table to the cluster, for as long as one session lasts. */
 
-import { string } from '../../../client/serde.ts';
-import type { Logger } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { string } from '../../../core/client/serde.ts';
+import type { Logger } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import type { OutboxRelay } from '../outbox-relay.ts';
 import type { Settings } from '../settings.ts';
 import type { SourceContext, Writer } from '../writer.ts';

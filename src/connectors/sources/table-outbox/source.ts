@@ -1,11 +1,11 @@
 /** Runs the sessions of an outbox table. They share no connection, lock, producer or state with the stream. */
 
-import { abortable } from '../../../client/waiting.ts';
-import { asError } from '../../../platform/as-error.ts';
-import type { Sample } from '../../../platform/ports.ts';
-import { nodeClock } from '../../../platform/time/clock.ts';
-import { atMost, sleep } from '../../../platform/time/retry.ts';
-import { nodeTimers } from '../../../platform/time/timers.ts';
+import { abortable } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { Sample } from '../../../core/platform/ports.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
+import { atMost, sleep } from '../../../core/platform/time/retry.ts';
+import { nodeTimers } from '../../../core/platform/time/timers.ts';
 import { STATUS_KEY } from '../../runtime/status.ts';
 import { SourceError } from '../errors.ts';
 import { fatalOf } from '../failures.ts';

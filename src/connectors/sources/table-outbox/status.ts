@@ -1,6 +1,6 @@
 /** Measures the backlog of an outbox table for the status of its source. */
 
-import { nodeClock } from '../../../platform/time/clock.ts';
+import { nodeClock } from '../../../core/platform/time/clock.ts';
 import { type OutboxStatus, type SourceStatus, STATUS_INTERVAL_MS } from '../../runtime/status.ts';
 import type { SourceError } from '../errors.ts';
 import type { OutboxRows } from './rows.ts';

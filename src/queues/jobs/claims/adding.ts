@@ -1,8 +1,8 @@
 /** Adds claimable jobs: routes those of a flow to their queues, and applies ids and deduplication. */
 
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import type { AddResult, NewJob, ParentLink, Tick } from '../../../protocol/queues/job-calls.ts';
-import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { AddResult, NewJob, ParentLink, Tick } from '../../protocol/job-calls.ts';
+import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob, Content } from './claimable-job.ts';
 import { removeJob } from './removal.ts';

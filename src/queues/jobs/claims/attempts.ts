@@ -5,7 +5,7 @@ import type {
   Claimed,
   ClaimRequest,
   JobChangeResults,
-} from '../../../protocol/queues/job-calls.ts';
+} from '../../protocol/job-calls.ts';
 import { endDeduplication } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import type { ClaimableJob, Content } from './claimable-job.ts';

@@ -1,6 +1,6 @@
 /** Runs the tasks of a cascade, one job at a time. The order of the events is that of BullMQ's scripts. */
 
-import { jobKeyOf, parseJobKey } from '../../../protocol/queues/job-tracking.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
 import type { Task } from './cascades.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';

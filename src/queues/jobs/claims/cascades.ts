@@ -4,7 +4,7 @@
  */
 
 import * as z from 'zod';
-import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
+import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import type { Ranked } from './ranked-list.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 

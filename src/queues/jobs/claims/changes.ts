@@ -1,7 +1,7 @@
 /** The calls that change claimable jobs. Each checks its input before it changes anything. */
 
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import type { ChangeArgs, JobChange, JobChangeResults, NewJob } from '../../../protocol/queues/job-calls.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { ChangeArgs, JobChange, JobChangeResults, NewJob } from '../../protocol/job-calls.ts';
 import { parseJson } from '../job-format.ts';
 import { addJobs, checkHeaders, checkJobs, deduplicationOf } from './adding.ts';
 import {

@@ -1,8 +1,8 @@
 /** What the parents of a queue know of their children. Each link is one record. */
 
 import * as z from 'zod';
-import { CHILD_STATES, type ChildState } from '../../../protocol/queues/job-calls.ts';
-import { END, type Key } from '../../../storage/trees/keys.ts';
+import { CHILD_STATES, type ChildState } from '../../protocol/job-calls.ts';
+import { END, type Key } from '../../trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 const link = z.object({ state: z.enum(CHILD_STATES), text: z.string().optional() });

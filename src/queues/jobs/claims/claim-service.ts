@@ -3,16 +3,16 @@
  * and keeps the calls that wait for a job or an event.
  */
 
-import type { Clock } from '../../../platform/ports.ts';
-import type { Deadline, Deadlines } from '../../../platform/time/deadlines.ts';
-import type { ResponseOf } from '../../../protocol/api.ts';
+import type { Clock } from '../../../core/platform/ports.ts';
+import type { Deadline, Deadlines } from '../../../core/platform/time/deadlines.ts';
+import type { ResponseOf } from '../../../core/protocol/api.ts';
 import {
   type CallBatch,
   type EncodedCall,
   IDLE_WAIT_MS_MAX,
   type RunJobCalls,
-} from '../../../protocol/messages/job-calls.ts';
-import type { JobQueryResults, QueryArgs } from '../../../protocol/queues/job-calls.ts';
+} from '../../protocol/messages/job-calls.ts';
+import type { JobQueryResults, QueryArgs } from '../../protocol/job-calls.ts';
 import { loadCron } from '../../scheduler/cron.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import type { JobHost } from '../host.ts';

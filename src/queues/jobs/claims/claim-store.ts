@@ -4,12 +4,12 @@
  */
 
 import * as z from 'zod';
-import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
-import { assert } from '../../../platform/assert.ts';
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
-import { utf8Bytes } from '../../../protocol/bytes/utf8.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { CLAIMABLE_TOKEN_PREFIX } from '../../../protocol/messages/job-calls.ts';
+import type { ShareGroupConfig } from '../../../core/cluster/metadata/group-config.ts';
+import { assert } from '../../../core/platform/assert.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
+import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
 import {
   type ChildState,
   CLAIMABLE_STATES,
@@ -23,14 +23,14 @@ import {
   newJob,
   type Schedule,
   schedule,
-} from '../../../protocol/queues/job-calls.ts';
-import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../../protocol/queues/job-tracking.ts';
-import type { RecordData } from '../../../protocol/records/record-decoder.ts';
-import { END } from '../../../storage/trees/keys.ts';
-import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
-import { Scan } from '../../../storage/trees/scan.ts';
-import type { Tree } from '../../../storage/trees/tree.ts';
-import type { Trees } from '../../../storage/trees/tree-store.ts';
+} from '../../protocol/job-calls.ts';
+import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../protocol/job-tracking.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { END } from '../../trees/keys.ts';
+import { packRow, unpackRow } from '../../trees/row-codec.ts';
+import { Scan } from '../../trees/scan.ts';
+import type { Tree } from '../../trees/tree.ts';
+import type { Trees } from '../../trees/tree-store.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import type { OutcomesPerMinute } from '../../share/outcome-rates.ts';
 import { pooledBytes } from '../job-format.ts';

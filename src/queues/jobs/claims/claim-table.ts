@@ -4,8 +4,8 @@
  */
 
 import * as z from 'zod';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../../protocol/messages/job-calls.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../protocol/messages/job-calls.ts';
 import {
   type CallFailure,
   type Claimed,
@@ -13,10 +13,10 @@ import {
   JOB_QUERIES,
   type JobChange,
   type QueryArgs,
-} from '../../../protocol/queues/job-calls.ts';
-import { END } from '../../../storage/trees/keys.ts';
-import { StoreClosedError } from '../../../storage/trees/page-file.ts';
-import type { Trees } from '../../../storage/trees/tree-store.ts';
+} from '../../protocol/job-calls.ts';
+import { END } from '../../trees/keys.ts';
+import { StoreClosedError } from '../../trees/page-file.ts';
+import type { Trees } from '../../trees/tree-store.ts';
 import { parseJson } from '../job-format.ts';
 import { CHANGES, type CheckQueue } from './changes.ts';
 import { type ClaimRules, ClaimStore, JobConflict, STAMPS_PER_MS } from './claim-store.ts';

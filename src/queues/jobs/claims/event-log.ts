@@ -1,8 +1,8 @@
 /** The latest events of a queue. Those of one step are one record, with consecutive ids. */
 
 import * as z from 'zod';
-import type { QueueEvent } from '../../../protocol/queues/job-calls.ts';
-import { END } from '../../../storage/trees/keys.ts';
+import type { QueueEvent } from '../../protocol/job-calls.ts';
+import { END } from '../../trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 /** Events contain results, so their number alone does not bound their size. */

@@ -1,7 +1,7 @@
 /** Finds the locked jobs that prevent the removal of a flow, at a cost that does not grow with the flow. */
 
-import type { JobQueryResults } from '../../../protocol/queues/job-calls.ts';
-import { parseJobKey } from '../../../protocol/queues/job-tracking.ts';
+import type { JobQueryResults } from '../../protocol/job-calls.ts';
+import { parseJobKey } from '../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';
 

@@ -1,7 +1,7 @@
 /** Applies the messages between the jobs of a flow. Those to a parent take the same path within a queue as between queues. */
 
-import type { AddResult, ChangeArgs, FlowMessage } from '../../../protocol/queues/job-calls.ts';
-import { jobKeyOf, parseJobKey } from '../../../protocol/queues/job-tracking.ts';
+import type { AddResult, ChangeArgs, FlowMessage } from '../../protocol/job-calls.ts';
+import { jobKeyOf, parseJobKey } from '../../protocol/job-tracking.ts';
 import { addJobs } from './adding.ts';
 import { CascadeSlice } from './cascade-slice.ts';
 import type { ClaimStore } from './claim-store.ts';

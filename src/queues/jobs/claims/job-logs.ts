@@ -1,7 +1,7 @@
 /** The log lines of jobs, by token. Each line is one record. */
 
 import * as z from 'zod';
-import { END } from '../../../storage/trees/keys.ts';
+import { END } from '../../trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 export class JobLogs {

@@ -3,8 +3,8 @@
  * queue also has share partitions, a start additionally requires a grant from `shared-limits.ts`.
  */
 
-import { NO_LIMITS, type OwnerLimits } from '../../../cluster/metadata/sections/queue-limiters.ts';
-import type { JobRateLimit } from '../../../protocol/queues/job-calls.ts';
+import { NO_LIMITS, type OwnerLimits } from '../../metadata/sections/queue-limiters.ts';
+import type { JobRateLimit } from '../../protocol/job-calls.ts';
 import type { ClaimStore } from './claim-store.ts';
 
 /** The `starts` of an interval in which no job may start. */

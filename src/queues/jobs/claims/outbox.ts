@@ -3,9 +3,9 @@
  * The receiver remembers the stamp of the last message from each queue, so each takes effect once and in order.
  */
 
-import { firstIndex } from '../../../platform/binary-search.ts';
-import { type FlowMessage, flowMessage, type JobChangeResults } from '../../../protocol/queues/job-calls.ts';
-import { END } from '../../../storage/trees/keys.ts';
+import { firstIndex } from '../../../core/platform/binary-search.ts';
+import { type FlowMessage, flowMessage, type JobChangeResults } from '../../protocol/job-calls.ts';
+import { END } from '../../trees/keys.ts';
 import { StoredMap, type StoredMaps } from './stored-maps.ts';
 
 /**

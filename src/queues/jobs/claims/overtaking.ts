@@ -9,8 +9,8 @@ import type {
   JobQuery,
   NewJob,
   QueryArgs,
-} from '../../../protocol/queues/job-calls.ts';
-import { jobKeyOf } from '../../../protocol/queues/job-tracking.ts';
+} from '../../protocol/job-calls.ts';
+import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';
 

@@ -9,8 +9,8 @@ import {
   type JobQueryResults,
   type Page,
   type QueryArgs,
-} from '../../../protocol/queues/job-calls.ts';
-import type { Key } from '../../../storage/trees/keys.ts';
+} from '../../protocol/job-calls.ts';
+import type { Key } from '../../trees/keys.ts';
 import { deduplicationOf } from './adding.ts';
 import { tokenOf } from './changes.ts';
 import type { ClaimStore } from './claim-store.ts';

@@ -1,6 +1,6 @@
 /** The claimable jobs in one state, sorted by their rank and then their order. It is a view of an index. */
 
-import type { Tree } from '../../../storage/trees/tree.ts';
+import type { Tree } from '../../trees/tree.ts';
 import type { ClaimableRows } from '../store/claimable-rows.ts';
 import type { ClaimableJob } from './claimable-job.ts';
 

@@ -1,7 +1,7 @@
 /** Removes claimable jobs, and tells their parents and children. */
 
-import type { ChangeArgs, JobListName, KeepRule } from '../../../protocol/queues/job-calls.ts';
-import { END } from '../../../storage/trees/keys.ts';
+import type { ChangeArgs, JobListName, KeepRule } from '../../protocol/job-calls.ts';
+import { END } from '../../trees/keys.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import { type ClaimableJob, listOf } from './claimable-job.ts';
 import { hasLocks } from './flow-locks.ts';

@@ -1,8 +1,8 @@
 /** The schedules of claimable jobs. Each has one job that has not started, whose id names the schedule and the tick. */
 
-import { asError } from '../../../platform/as-error.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import type { ChangeArgs, NewJob, Schedule, Tick } from '../../../protocol/queues/job-calls.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { ChangeArgs, NewJob, Schedule, Tick } from '../../protocol/job-calls.ts';
 import { nextTick } from '../../scheduler/cron.ts';
 import { createJob } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';

@@ -3,8 +3,8 @@
  * obtains slots and permits before claims run. The owner of a queue without share partitions counts alone.
  */
 
-import type { ShareGroupConfig } from '../../../cluster/metadata/group-config.ts';
-import { isQueue } from '../../../cluster/metadata/queue-topics.ts';
+import type { ShareGroupConfig } from '../../../core/cluster/metadata/group-config.ts';
+import { isQueue } from '../../metadata/queue-topics.ts';
 import {
   areSameLimits,
   NO_LIMITS,
@@ -13,18 +13,18 @@ import {
   type QueueLimiterImage,
   SLOT_POLL_MS,
   shareOf,
-} from '../../../cluster/metadata/sections/queue-limiters.ts';
-import { slotsOf } from '../../../cluster/metadata/sections/share-state.ts';
-import { configuredShareOf, withOwnerLimits } from '../../../cluster/metadata/share-config.ts';
-import { type OwnerStateWrite, Permits } from '../../../cluster/metadata/share-grants.ts';
-import type { Deadlines } from '../../../platform/time/deadlines.ts';
-import { atMost } from '../../../platform/time/retry.ts';
-import { ERROR_CODE } from '../../../protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import type { CallBatch } from '../../../protocol/messages/job-calls.ts';
-import type { OwnerWrite } from '../../../protocol/messages/write-share-state.ts';
-import type { Claimed, JobRateLimit } from '../../../protocol/queues/job-calls.ts';
-import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
+} from '../../metadata/sections/queue-limiters.ts';
+import { slotsOf } from '../../metadata/sections/share-state.ts';
+import { configuredShareOf, withOwnerLimits } from '../../metadata/share-config.ts';
+import { type OwnerStateWrite, Permits } from '../../metadata/share-grants.ts';
+import type { Deadlines } from '../../../core/platform/time/deadlines.ts';
+import { atMost } from '../../../core/platform/time/retry.ts';
+import { ERROR_CODE } from '../../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import type { CallBatch } from '../../protocol/messages/job-calls.ts';
+import type { OwnerWrite } from '../../protocol/messages/write-share-state.ts';
+import type { Claimed, JobRateLimit } from '../../protocol/job-calls.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import type { JobHost } from '../host.ts';
 import type { ClaimStore, OtherJobs } from './claim-store.ts';
 import { INT32_MAX, ownerLimitsOf, ownThrottledMs, SHARED_MS_MAX, THROTTLED } from './limits.ts';

@@ -1,7 +1,7 @@
 /** The age and the gauges of the jobs that no partition counts. They appear as a share partition named after the status topic. */
 
-import type { Meter, Sample } from '../../../platform/ports.ts';
-import { statusTopicOf } from '../../../protocol/queues/job-tracking.ts';
+import type { Meter, Sample } from '../../../core/platform/ports.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import { SHARE_METRICS } from '../../share/metrics.ts';
 import { MOVE_METRICS } from '../../share/move-metrics.ts';
 import { OutcomeRates } from '../../share/outcome-rates.ts';

@@ -1,10 +1,10 @@
 /** Maps in the store whose entries are records of the status topic, under the key `odradek.claims.MAP:KEY`. */
 
 import type * as z from 'zod';
-import { KEY_TEXT_CHARS_MAX, type Key } from '../../../storage/trees/keys.ts';
-import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
-import type { Tree } from '../../../storage/trees/tree.ts';
-import type { Trees } from '../../../storage/trees/tree-store.ts';
+import { KEY_TEXT_CHARS_MAX, type Key } from '../../trees/keys.ts';
+import { packRow, unpackRow } from '../../trees/row-codec.ts';
+import type { Tree } from '../../trees/tree.ts';
+import type { Trees } from '../../trees/tree-store.ts';
 import { parseJson } from '../job-format.ts';
 
 export const STORED_KEY_PREFIX = 'odradek.claims.';

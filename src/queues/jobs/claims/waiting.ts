@@ -1,6 +1,6 @@
 /** How a claimable job comes to wait: for a worker or for its due time, now or once more. */
 
-import type { ChangeArgs } from '../../../protocol/queues/job-calls.ts';
+import type { ChangeArgs } from '../../protocol/job-calls.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';
 

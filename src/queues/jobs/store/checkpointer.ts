@@ -1,10 +1,10 @@
 /** Decides when a store writes a checkpoint, and whether the log still continues a stored one. */
 
-import { asError } from '../../../platform/as-error.ts';
-import { DiskError } from '../../../platform/ports.ts';
-import { sleep } from '../../../platform/time/retry.ts';
-import type { ReplicaLog } from '../../../storage/replication/types.ts';
-import type { TreeStore } from '../../../storage/trees/tree-store.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { DiskError } from '../../../core/platform/ports.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
+import type { TreeStore } from '../../trees/tree-store.ts';
 import type { JobHost } from '../host.ts';
 import { JOB_METRICS } from '../metrics.ts';
 

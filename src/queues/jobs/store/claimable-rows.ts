@@ -1,8 +1,8 @@
 /** How the store keeps claimable jobs: their rows and their indexes. A change here requires a new `STORE_VERSION`. */
 
-import { CLAIMABLE_STATES, type ClaimableState } from '../../../protocol/queues/job-calls.ts';
-import type { Key } from '../../../storage/trees/keys.ts';
-import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
+import { CLAIMABLE_STATES, type ClaimableState } from '../../protocol/job-calls.ts';
+import type { Key } from '../../trees/keys.ts';
+import { packRow, unpackRow } from '../../trees/row-codec.ts';
 import { ClaimableJob, listOf } from '../claims/claimable-job.ts';
 import type { RowKind, Rows } from './rows.ts';
 

@@ -5,9 +5,9 @@
  * number, and the entries up to the previous note expire.
  */
 
-import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
-import type { Tree } from '../../../storage/trees/tree.ts';
-import type { Trees } from '../../../storage/trees/tree-store.ts';
+import { packRow, unpackRow } from '../../trees/row-codec.ts';
+import type { Tree } from '../../trees/tree.ts';
+import type { Trees } from '../../trees/tree-store.ts';
 
 /** A retry is recognized for at least this long, however busy the queue or short the erasure deadline is. */
 const RETRIES_MS = 600_000;

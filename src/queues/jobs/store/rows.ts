@@ -3,10 +3,10 @@
  * objects. A job has one object at a time. It may be kept across `trim` only while it is pinned.
  */
 
-import { assert } from '../../../platform/assert.ts';
-import { isSameKey, type Key } from '../../../storage/trees/keys.ts';
-import type { Tree } from '../../../storage/trees/tree.ts';
-import type { Trees } from '../../../storage/trees/tree-store.ts';
+import { assert } from '../../../core/platform/assert.ts';
+import { isSameKey, type Key } from '../../trees/keys.ts';
+import type { Tree } from '../../trees/tree.ts';
+import type { Trees } from '../../trees/tree-store.ts';
 
 /** The fields that `Rows` keeps in a job. */
 export interface Row {

@@ -4,17 +4,17 @@
  * ownership, and a new instance returns to the checkpoint.
  */
 
-import type { TopicImage } from '../../../cluster/metadata/image.ts';
-import { asError } from '../../../platform/as-error.ts';
-import { discardAfter, isIsolated } from '../../../platform/isolation.ts';
-import { DiskError } from '../../../platform/ports.ts';
-import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
-import { atMost } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import type { Partition } from '../../../storage/replication/partition.ts';
-import type { ReplicaLog } from '../../../storage/replication/types.ts';
-import { StoreClosedError } from '../../../storage/trees/page-file.ts';
-import { TreeStore } from '../../../storage/trees/tree-store.ts';
+import type { TopicImage } from '../../../core/cluster/metadata/image.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { discardAfter, isIsolated } from '../../../core/platform/isolation.ts';
+import { DiskError } from '../../../core/platform/ports.ts';
+import { isTimeAgreed } from '../../../core/platform/time/agreed-time.ts';
+import { atMost } from '../../../core/platform/time/retry.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { Partition } from '../../../core/storage/replication/partition.ts';
+import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
+import { StoreClosedError } from '../../trees/page-file.ts';
+import { TreeStore } from '../../trees/tree-store.ts';
 import { LogFollower, nextTurn } from '../../scheduler/log-follower.ts';
 import type { JobHost } from '../host.ts';
 import { JOB_METRICS } from '../metrics.ts';

@@ -1,9 +1,9 @@
 /** Erases what removed jobs have left in the store of one replica, once per `batchMs` of the erasure deadline. */
 
-import type { ErasureSchedule } from '../../../platform/erasure.ts';
-import type { Clock } from '../../../platform/ports.ts';
-import { isTimeAgreed } from '../../../platform/time/agreed-time.ts';
-import type { TreeStore } from '../../../storage/trees/tree-store.ts';
+import type { ErasureSchedule } from '../../../core/platform/erasure.ts';
+import type { Clock } from '../../../core/platform/ports.ts';
+import { isTimeAgreed } from '../../../core/platform/time/agreed-time.ts';
+import type { TreeStore } from '../../trees/tree-store.ts';
 
 export class StoreEraser {
   readonly #schedule: ErasureSchedule;

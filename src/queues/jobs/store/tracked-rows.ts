@@ -1,8 +1,8 @@
 /** How the store keeps tracked jobs: their rows and their indexes. A change here requires a new `STORE_VERSION`. */
 
-import { JOB_STATES } from '../../../protocol/messages/list-jobs.ts';
-import type { Key } from '../../../storage/trees/keys.ts';
-import { packRow, unpackRow } from '../../../storage/trees/row-codec.ts';
+import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import type { Key } from '../../trees/keys.ts';
+import { packRow, unpackRow } from '../../trees/row-codec.ts';
 import { type JobState, NO_OPTIONS, parentTokenOf, TrackedJob, WITH_FLOW } from '../tracked-job.ts';
 import type { RowKind, Rows } from './rows.ts';
 

@@ -1,17 +1,17 @@
 /** The shell of a share partition whose keys take turns: it connects the turns to the log, the limits and the writes. */
 
-import type { Fairness } from '../../../cluster/metadata/group-config.ts';
-import type { MetadataImage } from '../../../cluster/metadata/image.ts';
-import { BLOCK_OFFSETS, blockOf } from '../../../cluster/metadata/packed-ranges.ts';
-import { followersOf } from '../../../cluster/metadata/priority-leaders.ts';
-import { freezeOf } from '../../../cluster/metadata/sections/freezes.ts';
-import type { KeyUsageChanges } from '../../../cluster/metadata/sections/key-usage.ts';
-import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
-import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
-import { type Isolation, isolateQuietly } from '../../../platform/isolation.ts';
-import type { Clock, Meter, Timers } from '../../../platform/ports.ts';
-import { jobTimeMs } from '../../../platform/time/job-time.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
+import type { Fairness } from '../../../core/cluster/metadata/group-config.ts';
+import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
+import { BLOCK_OFFSETS, blockOf } from '../../metadata/packed-ranges.ts';
+import { followersOf } from '../../metadata/priority-leaders.ts';
+import { freezeOf } from '../../../core/cluster/metadata/sections/freezes.ts';
+import type { KeyUsageChanges } from '../../metadata/sections/key-usage.ts';
+import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
+import { overlapping } from '../../metadata/share-ranges.ts';
+import { type Isolation, isolateQuietly } from '../../../core/platform/isolation.ts';
+import type { Clock, Meter, Timers } from '../../../core/platform/ports.ts';
+import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { type BatchCache, ResponseBatches, readableEndOf } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';

@@ -1,17 +1,17 @@
 /** Finds the keys with the most unfinished records in a fair partition, for the admin API. */
 
-import { isolate } from '../../../platform/isolation.ts';
-import { jobTimeMs } from '../../../platform/time/job-time.ts';
-import { sleep } from '../../../platform/time/retry.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
+import { isolate } from '../../../core/platform/isolation.ts';
+import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
+import { sleep } from '../../../core/platform/time/retry.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import {
   backlogOf,
   LISTED_KEY_BYTES_MAX,
   type ListedShareKey,
   type ListShareKeysRequest,
   type ListShareKeysResponse,
-} from '../../../protocol/messages/list-share-keys.ts';
-import { SHARE_RECORD_STATES } from '../../../protocol/messages/share-records.ts';
+} from '../../protocol/messages/list-share-keys.ts';
+import { SHARE_RECORD_STATES } from '../../protocol/messages/share-records.ts';
 import { readBatches } from '../batch-cache.ts';
 import { stateOf } from '../listing.ts';
 import type { ShareHost } from '../partition/context.ts';

@@ -1,8 +1,8 @@
 /** Reads the keys of a partition's unfinished records ahead of the fetches, so that a new key is found at once. */
 
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { RecordBatchError } from '../../../protocol/records/record-batch.ts';
-import type { ReplicaLog } from '../../../storage/replication/types.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { RecordBatchError } from '../../../core/protocol/records/record-batch.ts';
+import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
 import { readableEndOf, readBatches } from '../batch-cache.ts';
 import type { CachedBatch, ReadRules } from '../cached-batch.ts';
 import { NO_KEY, sizeOf } from '../range-list.ts';

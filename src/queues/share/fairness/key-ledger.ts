@@ -3,14 +3,14 @@
  * write. The stored usage adds what former leaders and other nodes have counted.
  */
 
-import type { Fairness } from '../../../cluster/metadata/group-config.ts';
-import type { PersistentMap } from '../../../cluster/metadata/persistent-map.ts';
+import type { Fairness } from '../../../core/cluster/metadata/group-config.ts';
+import type { PersistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import {
   isInEffect,
   isInInterval,
   type KeyUsage,
   type KeyUsageChanges,
-} from '../../../cluster/metadata/sections/key-usage.ts';
+} from '../../metadata/sections/key-usage.ts';
 import type { Allowance } from './key-turns.ts';
 
 export const UNLIMITED: Allowance = { records: Number.POSITIVE_INFINITY, untilMs: 0 };

@@ -1,8 +1,8 @@
 /** Applies the acknowledgements and lease reports of members to a share partition. */
 
-import { overlapping } from '../../../cluster/metadata/share-ranges.ts';
-import { KafkaError } from '../../../protocol/errors/errors.ts';
-import { ACKNOWLEDGE_TYPE } from '../../../protocol/messages/share-acknowledge.ts';
+import { overlapping } from '../../metadata/share-ranges.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from '../acknowledgements.ts';
 import type { TransactionProducer } from '../move-source.ts';
 import { type Holder, sizeOf } from '../range-list.ts';

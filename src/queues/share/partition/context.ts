@@ -1,9 +1,9 @@
 /** What the parts of a `SharePartition` see of their node and of their partition. */
 
-import type { MetadataImage } from '../../../cluster/metadata/image.ts';
-import type { Isolation } from '../../../platform/isolation.ts';
-import type { Clock, Logger, Meter, Random, Timers } from '../../../platform/ports.ts';
-import type { ReplicaLog } from '../../../storage/replication/types.ts';
+import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
+import type { Isolation } from '../../../core/platform/isolation.ts';
+import type { Clock, Logger, Meter, Random, Timers } from '../../../core/platform/ports.ts';
+import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
 import type { BatchCache, CacheBudget } from '../batch-cache.ts';
 import type { FairNode, FairPartition } from '../fairness/fair-partition.ts';
 import type { RecordMover } from '../move-source.ts';

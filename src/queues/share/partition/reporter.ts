@@ -1,6 +1,6 @@
 /** Writes the log messages of a share partition. Each kind of warning appears at most once per minute. */
 
-import type { Partition } from '../../../storage/replication/partition.ts';
+import type { Partition } from '../../../core/storage/replication/partition.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import type { EventRecords, RecordEvent } from '../window.ts';
 import type { PartitionContext, ShareHost } from './context.ts';

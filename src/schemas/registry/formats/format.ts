@@ -1,6 +1,6 @@
 /** The common interface of the schema formats. Implementations do no I/O. */
 
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 
 /** A schema format, as named by the `schemaType` field of the registry API. */
 export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF';

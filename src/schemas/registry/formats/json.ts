@@ -3,7 +3,7 @@
  * (`1.0`, or a long above 2^53), and object members keep their order.
  */
 
-import { type JsonDialect, type JsonTree, parseLossless } from '../../../platform/text/json-parser.ts';
+import { type JsonDialect, type JsonTree, parseLossless } from '../../../core/platform/text/json-parser.ts';
 import { InvalidSchema } from './format.ts';
 import { spend, spendOnText } from './work-budget.ts';
 

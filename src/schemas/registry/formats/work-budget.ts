@@ -7,7 +7,7 @@
  * without a budget.
  */
 
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 
 export interface SchemaLimits {
   /**

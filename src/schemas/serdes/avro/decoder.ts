@@ -1,6 +1,6 @@
 /** Decodes Avro's binary encoding into the format-independent values defined in `src/values`. */
 
-import { asError } from '../../../platform/as-error.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import { conform } from '../../../values/conform.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { parseJson, printJson } from '../../../values/json.ts';

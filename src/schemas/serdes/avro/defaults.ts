@@ -1,6 +1,6 @@
 /** Converts the JSON defaults of Avro fields to values (Avro 1.12, "Complex Types"). */
 
-import { rememberBranch } from '../../../platform/record-names.ts';
+import { rememberBranch } from '../../../core/platform/record-names.ts';
 import { compactInteger } from '../../../values/numbers.ts';
 import type { AvroType, UnionType } from '../../registry/formats/avro/types.ts';
 import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';

@@ -1,6 +1,6 @@
 /** Converts between Avro's logical types and their underlying types (Avro 1.12, "Logical Types"). */
 
-import { guidFromBytes, guidToBytes } from '../../../protocol/bytes/uuid.ts';
+import { guidFromBytes, guidToBytes } from '../../../core/protocol/bytes/uuid.ts';
 import type { ScalarType } from '../../../values/conform-scalar.ts';
 import { compactInteger, Decimal, DIGITS_MAX } from '../../../values/numbers.ts';
 import { Interval, NANOS_PER, type TimeUnit, TimeValue } from '../../../values/times.ts';

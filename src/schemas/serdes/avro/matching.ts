@@ -1,6 +1,6 @@
 /** Matches plain JavaScript values to Avro types and union branches. */
 
-import { markOf, recordName } from '../../../platform/record-names.ts';
+import { markOf, recordName } from '../../../core/platform/record-names.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { Decimal } from '../../../values/numbers.ts';
 import { Interval, TimeValue } from '../../../values/times.ts';

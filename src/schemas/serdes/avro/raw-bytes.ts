@@ -4,7 +4,7 @@
  * treated as length-prefixed unless a header marks it as raw.
  */
 
-import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import { Input, Output, type Writer } from '../bytes.ts';
 
 const RAW = Uint8Array.of(0x72, 0x61, 0x77);

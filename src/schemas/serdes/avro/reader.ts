@@ -3,8 +3,8 @@
  * "Schema Resolution").
  */
 
-import { isPlainObject } from '../../../platform/plain-object.ts';
-import { type Mark, setMark } from '../../../platform/record-names.ts';
+import { isPlainObject } from '../../../core/platform/plain-object.ts';
+import { type Mark, setMark } from '../../../core/platform/record-names.ts';
 import { shortName } from '../../registry/formats/avro/names.ts';
 import { avroIncompatibilities } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';

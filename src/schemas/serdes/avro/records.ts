@@ -4,7 +4,7 @@
  * Policy may forbid code generation, so the browser build uses `records.browser.ts` instead.
  */
 
-import { generated } from '../../../platform/generated.ts';
+import { generated } from '../../../core/platform/generated.ts';
 import type { Field } from '../../registry/formats/avro/types.ts';
 import type { Reader, Writer } from '../bytes.ts';
 import * as inBrowsers from './records.browser.ts';

@@ -1,5 +1,5 @@
-import { isPlainObject } from '../../../platform/plain-object.ts';
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
+import { isPlainObject } from '../../../core/platform/plain-object.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import type { AvroType, NamedType, UnionType } from '../../registry/formats/avro/types.ts';
 import { ambiguity } from '../record-types.ts';
 import { branchName } from './model.ts';

@@ -3,8 +3,8 @@
  * Node.js uses generated code for records (see `records.ts`).
  */
 
-import { markOf, recordName } from '../../../platform/record-names.ts';
-import { nearest } from '../../../platform/text/nearest.ts';
+import { markOf, recordName } from '../../../core/platform/record-names.ts';
+import { nearest } from '../../../core/platform/text/nearest.ts';
 import { Mismatch } from '../../../values/conform-scalar.ts';
 import { floatOf, shortestFloat32 } from '../../../values/numbers.ts';
 import { whyOpaque, whyOpaqueKeys } from '../../../values/opaque.ts';

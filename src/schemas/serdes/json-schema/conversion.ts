@@ -4,7 +4,7 @@
  */
 
 import type { Schema } from '@cfworker/json-schema';
-import { isPlainObject } from '../../../platform/plain-object.ts';
+import { isPlainObject } from '../../../core/platform/plain-object.ts';
 import type { Subschemas } from './validator.ts';
 
 type Fields = Record<string, unknown>;

@@ -1,7 +1,7 @@
 /** Validates JSON text against a JSON Schema. */
 
 import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema';
-import { expandedSize, REGEX_SIZE_MAX } from '../../../platform/text/patterns.ts';
+import { expandedSize, REGEX_SIZE_MAX } from '../../../core/platform/text/patterns.ts';
 import { printJson } from '../../../values/json.ts';
 import { fromPlain, isOrdinary } from '../../../values/plain.ts';
 import type { ResolvedSchema } from '../schema-loader.ts';

@@ -5,7 +5,7 @@
 
 import { type DescEnum, type DescOneof, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import { nearest } from '../../../platform/text/nearest.ts';
+import { nearest } from '../../../core/platform/text/nearest.ts';
 import { type ConformOptions, conform } from '../../../values/conform.ts';
 import { conformScalar, Mismatch } from '../../../values/conform-scalar.ts';
 import { ValueError } from '../../../values/errors.ts';

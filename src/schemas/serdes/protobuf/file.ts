@@ -8,7 +8,7 @@ import {
   type FileDescriptorProto,
   FileDescriptorProtoSchema,
 } from '@bufbuild/protobuf/wkt';
-import { nearest } from '../../../platform/text/nearest.ts';
+import { nearest } from '../../../core/platform/text/nearest.ts';
 import { builtInFile } from '../../registry/formats/protobuf/built-in.ts';
 import { type Input, Output } from '../bytes.ts';
 import type { ResolvedSchema } from '../schema-loader.ts';

@@ -3,11 +3,11 @@
  * blocks. Only the root stays in memory. Each pointer has the checksum of its target, so no lost write goes unnoticed.
  */
 
-import { firstIndex } from '../../../platform/binary-search.ts';
-import type { CacheFile } from '../../../platform/disk/cache-files.ts';
-import { registerTwin } from '../../../platform/process/twin-classes.ts';
-import { deflateText, inflateText } from '../../../platform/text/deflated-text.ts';
-import { crc32c } from '../../../protocol/bytes/crc32c.ts';
+import { firstIndex } from '../../../core/platform/binary-search.ts';
+import type { CacheFile } from '../../../core/platform/disk/cache-files.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
+import { deflateText, inflateText } from '../../../core/platform/text/deflated-text.ts';
+import { crc32c } from '../../../core/protocol/bytes/crc32c.ts';
 import { filterOf, hashOfKey, mayContain } from './filter.ts';
 import {
   blockOf,

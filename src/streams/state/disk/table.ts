@@ -3,8 +3,8 @@
  * write-ahead log. A manifest names the runs, and replacing it is the only change that a later process can see.
  */
 
-import type { CacheFiles } from '../../../platform/disk/cache-files.ts';
-import { deflateText } from '../../../platform/text/deflated-text.ts';
+import type { CacheFiles } from '../../../core/platform/disk/cache-files.ts';
+import { deflateText } from '../../../core/platform/text/deflated-text.ts';
 import { hashOfKey } from './filter.ts';
 import { type Cursor, headFor, isTombstone, keyIn, lineFor, merged, valueIn } from './lines.ts';
 import type { ReadCaches } from './read-cache.ts';

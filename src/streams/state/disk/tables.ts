@@ -1,8 +1,8 @@
 /** The tables in the state directory of an instance. Start reading here; docs/internals/streams.md has the design. */
 
-import { asError } from '../../../platform/as-error.ts';
-import type { CacheFiles } from '../../../platform/disk/cache-files.ts';
-import { inflateText } from '../../../platform/text/deflated-text.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { CacheFiles } from '../../../core/platform/disk/cache-files.ts';
+import { inflateText } from '../../../core/platform/text/deflated-text.ts';
 import { ReadCache } from './read-cache.ts';
 import { FORMAT_VERSION, type Manifest, runFileOf, Table, type TableHost } from './table.ts';
 

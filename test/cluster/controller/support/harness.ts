@@ -1,28 +1,28 @@
 /** A controller with an in-memory log. The test controls commits and the clock. */
 
-import type { ControllerConfig } from '../../../../src/cluster/controller/config.ts';
-import { Controller } from '../../../../src/cluster/controller/controller.ts';
-import type { PartitionImage } from '../../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import type { ControllerConfig } from '../../../../src/core/cluster/controller/config.ts';
+import { Controller } from '../../../../src/core/cluster/controller/controller.ts';
+import type { PartitionImage } from '../../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { FEATURES } from '../../../../src/node/features.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../src/node/metadata.ts';
-import type { Clock, Logger, Random, Timers } from '../../../../src/platform/ports.ts';
-import type { Api } from '../../../../src/protocol/api.ts';
-import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
-import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
+import type { Clock, Logger, Random, Timers } from '../../../../src/core/platform/ports.ts';
+import type { Api } from '../../../../src/core/protocol/api.ts';
+import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import {
   AlterPartition,
   type AlterPartitionResponse,
-} from '../../../../src/protocol/messages/alter-partition.ts';
+} from '../../../../src/core/protocol/messages/alter-partition.ts';
 import {
   BrokerHeartbeat,
   type BrokerHeartbeatRequest,
-} from '../../../../src/protocol/messages/broker-heartbeat.ts';
-import { BrokerRegistration } from '../../../../src/protocol/messages/broker-registration.ts';
-import { CreateTopics, type CreateTopicsRequest } from '../../../../src/protocol/messages/create-topics.ts';
-import { IncrementalAlterConfigs } from '../../../../src/protocol/messages/incremental-alter-configs.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
-import type { DiskReport } from '../../../../src/protocol/scaling/cluster-state.ts';
+} from '../../../../src/core/protocol/messages/broker-heartbeat.ts';
+import { BrokerRegistration } from '../../../../src/core/protocol/messages/broker-registration.ts';
+import { CreateTopics, type CreateTopicsRequest } from '../../../../src/core/protocol/messages/create-topics.ts';
+import { IncrementalAlterConfigs } from '../../../../src/core/protocol/messages/incremental-alter-configs.ts';
+import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
+import type { DiskReport } from '../../../../src/core/protocol/scaling/cluster-state.ts';
 import { checkInvariants } from './invariants.ts';
 
 const CLUSTER_ID = uuidFrom(new Uint8Array(16).fill(200));

@@ -6,7 +6,7 @@ import {
   NO_LEADER,
   type PartitionImage,
   type TopicImage,
-} from '../../../../src/cluster/metadata/image.ts';
+} from '../../../../src/core/cluster/metadata/image.ts';
 
 export function checkInvariants(before: MetadataImage, after: MetadataImage, uncleanAllowed = false): void {
   for (const topic of after.sortedTopics()) {

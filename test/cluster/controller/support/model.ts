@@ -9,12 +9,12 @@ import {
   type PartitionImage,
   replicationFactorOf,
   type TopicImage,
-} from '../../../../src/cluster/metadata/image.ts';
-import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
-import { AlterPartitionReassignments } from '../../../../src/protocol/messages/alter-partition-reassignments.ts';
-import { CreatePartitions } from '../../../../src/protocol/messages/create-partitions.ts';
-import { DeleteTopics } from '../../../../src/protocol/messages/delete-topics.ts';
-import { ElectLeaders } from '../../../../src/protocol/messages/elect-leaders.ts';
+} from '../../../../src/core/cluster/metadata/image.ts';
+import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
+import { AlterPartitionReassignments } from '../../../../src/core/protocol/messages/alter-partition-reassignments.ts';
+import { CreatePartitions } from '../../../../src/core/protocol/messages/create-partitions.ts';
+import { DeleteTopics } from '../../../../src/core/protocol/messages/delete-topics.ts';
+import { ElectLeaders } from '../../../../src/core/protocol/messages/elect-leaders.ts';
 import { Harness, type TestBroker } from './harness.ts';
 
 /** A random step. The numbers select its targets, modulo the available choices. */

@@ -1,15 +1,15 @@
 /** A controller whose brokers have small disks, and copy their partitions when the test lets them. */
 
-import type { ControllerConfig } from '../../../../src/cluster/controller/config.ts';
-import { targetReplicasOf } from '../../../../src/cluster/metadata/image.ts';
+import type { ControllerConfig } from '../../../../src/core/cluster/controller/config.ts';
+import { targetReplicasOf } from '../../../../src/core/cluster/metadata/image.ts';
 import {
   CancelClusterOperation,
   DescribeClusterOperation,
   StartClusterOperation,
-} from '../../../../src/protocol/messages/cluster-operations.ts';
-import { IncrementalAlterConfigs } from '../../../../src/protocol/messages/incremental-alter-configs.ts';
-import { goalOf } from '../../../../src/protocol/scaling/operation.ts';
-import type { ClusterOperationGoal } from '../../../../src/protocol/scaling/types.ts';
+} from '../../../../src/core/protocol/messages/cluster-operations.ts';
+import { IncrementalAlterConfigs } from '../../../../src/core/protocol/messages/incremental-alter-configs.ts';
+import { goalOf } from '../../../../src/core/protocol/scaling/operation.ts';
+import type { ClusterOperationGoal } from '../../../../src/core/protocol/scaling/types.ts';
 import { Harness, type TestBroker } from './harness.ts';
 import { HEALTHY } from './model.ts';
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { GroupUnderTest, LIMITS } from './support.ts';
 
 let it: GroupUnderTest;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { topicRecords } from '../support/fakes.ts';
 import { KAFKA_CLIENT, OTHER_TOPIC, shareWorld, TOPIC } from './support.ts';
 

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { recordLocksOf } from '../../../../src/cluster/metadata/sections/share-state.ts';
-import { finishedRange, RANGE_STATE } from '../../../../src/cluster/metadata/share-ranges.ts';
+import { recordLocksOf } from '../../../../src/queues/metadata/sections/share-state.ts';
+import { finishedRange, RANGE_STATE } from '../../../../src/queues/metadata/share-ranges.ts';
 import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 import { topicRecords } from '../support/fakes.ts';
 import { shareWorld, TOPIC } from './support.ts';
 

@@ -1,14 +1,14 @@
 import { beforeEach, expect } from 'vitest';
-import type { Eviction } from '../../../../src/cluster/coordinator/consumer/consumer-groups.ts';
-import { GroupCoordinatorCore } from '../../../../src/cluster/coordinator/core.ts';
-import { GROUP_LIMITS } from '../../../../src/cluster/coordinator/limits.ts';
-import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import type { Eviction } from '../../../../src/core/cluster/coordinator/consumer/consumer-groups.ts';
+import { GroupCoordinatorCore } from '../../../../src/core/cluster/coordinator/core.ts';
+import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts';
+import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
-import type { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
+import type { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from '../../../../src/protocol/messages/consumer-group-heartbeat.ts';
+} from '../../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 
 export const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 export const EMPTY: ConsumerGroupHeartbeatRequest = {

@@ -1,12 +1,12 @@
 /** A clock and a metadata log that tests advance and commit manually. */
 
-import type { MetadataLog } from '../../../../src/cluster/coordinator/group-log.ts';
-import type { LiveGroups } from '../../../../src/cluster/coordinator/subscriptions.ts';
-import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import type { MetadataLog } from '../../../../src/core/cluster/coordinator/group-log.ts';
+import type { LiveGroups } from '../../../../src/core/cluster/coordinator/subscriptions.ts';
+import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
-import type { Clock, Logger, Random, Timer, Timers } from '../../../../src/platform/ports.ts';
-import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
+import type { Clock, Logger, Random, Timer, Timers } from '../../../../src/core/platform/ports.ts';
+import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 
 /** The view of a coordinator that has no classic rebalance in progress. */
 export const STORED_GROUPS: LiveGroups = {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { TransactionCoordinator } from '../../../../src/cluster/coordinator/transactions/coordinator.ts';
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
+import { TransactionCoordinator } from '../../../../src/core/cluster/coordinator/transactions/coordinator.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { FakeLog, FakeLogger, FakeTime } from '../support/fakes.ts';
 
 it('an inactive coordinator rejects AddPartitionsToTxn with NOT_COORDINATOR', async () => {

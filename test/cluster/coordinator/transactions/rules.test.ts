@@ -3,24 +3,24 @@ import {
   addGroup,
   addPartitions,
   checkGroup,
-} from '../../../../src/cluster/coordinator/transactions/add-to-transaction.ts';
+} from '../../../../src/core/cluster/coordinator/transactions/add-to-transaction.ts';
 import {
   describeTransaction,
   listTransactions,
-} from '../../../../src/cluster/coordinator/transactions/describe.ts';
+} from '../../../../src/core/cluster/coordinator/transactions/describe.ts';
 import {
   complete,
   endTransaction,
   overdue,
-} from '../../../../src/cluster/coordinator/transactions/end-transaction.ts';
-import { IdleIds } from '../../../../src/cluster/coordinator/transactions/idle-ids.ts';
-import { TRANSACTION_LIMITS } from '../../../../src/cluster/coordinator/transactions/limits.ts';
-import { initProducer } from '../../../../src/cluster/coordinator/transactions/producers.ts';
-import type { Producer } from '../../../../src/cluster/coordinator/transactions/transaction.ts';
-import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+} from '../../../../src/core/cluster/coordinator/transactions/end-transaction.ts';
+import { IdleIds } from '../../../../src/core/cluster/coordinator/transactions/idle-ids.ts';
+import { TRANSACTION_LIMITS } from '../../../../src/core/cluster/coordinator/transactions/limits.ts';
+import { initProducer } from '../../../../src/core/cluster/coordinator/transactions/producers.ts';
+import type { Producer } from '../../../../src/core/cluster/coordinator/transactions/transaction.ts';
+import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
-import { ERROR_CODE, type ErrorName } from '../../../../src/protocol/errors/errors.ts';
+import { ERROR_CODE, type ErrorName } from '../../../../src/core/protocol/errors/errors.ts';
 import { topicRecords } from '../support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -3,14 +3,14 @@
  * coordinator failovers and lost responses.
  */
 
-import { GroupCoordinator } from '../../../../src/cluster/coordinator/coordinator.ts';
-import { TransactionCoordinator } from '../../../../src/cluster/coordinator/transactions/coordinator.ts';
+import { GroupCoordinator } from '../../../../src/core/cluster/coordinator/coordinator.ts';
+import { TransactionCoordinator } from '../../../../src/core/cluster/coordinator/transactions/coordinator.ts';
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '../../../../src/cluster/coordinator/transactions/markers.ts';
-import { ERROR_CODE, errorDefinition, KafkaError } from '../../../../src/protocol/errors/errors.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
+} from '../../../../src/core/cluster/coordinator/transactions/markers.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
+import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../support/fakes.ts';
 
 type Marker = WriteTxnMarkersRequest['markers'][number];

@@ -4,7 +4,7 @@ import type {
   PersistEffect,
   ReplicaKey,
   SnapshotMeta,
-} from '../../../../src/cluster/raft/types.ts';
+} from '../../../../src/core/cluster/raft/types.ts';
 
 /** A minimal model of `RaftStorage` that holds the state which survives a crash. */
 export interface SimDurable {

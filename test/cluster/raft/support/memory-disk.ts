@@ -1,5 +1,5 @@
-import type { Disk, DiskFile, DiskSpace } from '../../../../src/platform/ports.ts';
-import { DiskError } from '../../../../src/platform/ports.ts';
+import type { Disk, DiskFile, DiskSpace } from '../../../../src/core/platform/ports.ts';
+import { DiskError } from '../../../../src/core/platform/ports.ts';
 
 /**
  * An in-memory disk whose writes are durable immediately, for format and recovery tests. Crash tests use

@@ -1,9 +1,9 @@
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../../src/cluster/raft/raft-node.ts';
-import type { Disk } from '../../../../src/platform/ports.ts';
-import type { AnyApi } from '../../../../src/protocol/api.ts';
-import { uuidFrom } from '../../../../src/protocol/bytes/uuid.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
+import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../../src/core/cluster/raft/raft-node.ts';
+import type { Disk } from '../../../../src/core/platform/ports.ts';
+import type { AnyApi } from '../../../../src/core/protocol/api.ts';
+import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';
+import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 
 /** A state machine that stores each applied entry as a line of text. */
 class TextLog implements StateMachine {

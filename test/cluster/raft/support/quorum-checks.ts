@@ -1,5 +1,5 @@
-import type { Entry, ReplicaKey, Request, Response } from '../../../../src/cluster/raft/types.ts';
-import { keyOf } from '../../../../src/cluster/raft/types.ts';
+import type { Entry, ReplicaKey, Request, Response } from '../../../../src/core/cluster/raft/types.ts';
+import { keyOf } from '../../../../src/core/cluster/raft/types.ts';
 import type { SimDurable } from './durable.ts';
 import type { QuorumSim, SimReplica } from './quorum-sim.ts';
 

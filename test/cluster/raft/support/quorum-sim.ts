@@ -4,7 +4,7 @@
  * the same run.
  */
 
-import { RaftCore } from '../../../../src/cluster/raft/core.ts';
+import { RaftCore } from '../../../../src/core/cluster/raft/core.ts';
 import type {
   Effect,
   Input,
@@ -14,10 +14,10 @@ import type {
   Request,
   VoterChange,
   VoterSet,
-} from '../../../../src/cluster/raft/types.ts';
-import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../src/cluster/raft/types.ts';
-import { crc32c } from '../../../../src/protocol/bytes/crc32c.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/protocol-version.ts';
+} from '../../../../src/core/cluster/raft/types.ts';
+import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../src/core/cluster/raft/types.ts';
+import { crc32c } from '../../../../src/core/protocol/bytes/crc32c.ts';
+import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 import { blank, keepSnapshot, type SimDurable, write } from './durable.ts';
 import { QuorumChecks } from './quorum-checks.ts';
 import { type AppliedState, applyEntry, decodeState, encodeState } from './state-machine.ts';

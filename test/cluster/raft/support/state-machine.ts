@@ -1,7 +1,7 @@
 /** The state machine of simulated replicas, which keeps a running hash of the applied entries. */
 
-import type { Entry } from '../../../../src/cluster/raft/types.ts';
-import { crc32c } from '../../../../src/protocol/bytes/crc32c.ts';
+import type { Entry } from '../../../../src/core/cluster/raft/types.ts';
+import { crc32c } from '../../../../src/core/protocol/bytes/crc32c.ts';
 
 export interface AppliedState {
   readonly index: number;

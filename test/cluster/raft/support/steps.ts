@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
-import { RaftCore } from '../../../../src/cluster/raft/core.ts';
-import type { Effect, Entry, ReplicaKey, Request } from '../../../../src/cluster/raft/types.ts';
-import { DEFAULT_RAFT_LIMITS } from '../../../../src/cluster/raft/types.ts';
+import { RaftCore } from '../../../../src/core/cluster/raft/core.ts';
+import type { Effect, Entry, ReplicaKey, Request } from '../../../../src/core/cluster/raft/types.ts';
+import { DEFAULT_RAFT_LIMITS } from '../../../../src/core/cluster/raft/types.ts';
 import { QuorumSim } from './quorum-sim.ts';
 
 /** Creates a quorum with an elected leader and a few committed entries. */

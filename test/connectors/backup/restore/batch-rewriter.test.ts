@@ -3,18 +3,18 @@ import { expect, test } from 'vitest';
 import {
   BatchRewriter,
   TransactionRanges,
-} from '../../../../src/connectors/backup/restore/batch-rewriter.ts';
-import { PointInTime } from '../../../../src/connectors/backup/restore/point-in-time.ts';
+} from '../../../../src/backups/runner/restore/batch-rewriter.ts';
+import { PointInTime } from '../../../../src/backups/runner/restore/point-in-time.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
   stampBatch,
   verifyBatch,
-} from '../../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
-import { RecordCursor } from '../../../../src/protocol/records/record-cursor.ts';
-import { encodeMarker } from '../../../../src/protocol/records/transaction-marker.ts';
-import type { AbortedTransaction } from '../../../../src/storage/log/producers/transactions.ts';
+} from '../../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
+import { RecordCursor } from '../../../../src/core/protocol/records/record-cursor.ts';
+import { encodeMarker } from '../../../../src/core/protocol/records/transaction-marker.ts';
+import type { AbortedTransaction } from '../../../../src/core/storage/log/producers/transactions.ts';
 
 const time = fc.integer({ min: 1, max: 20 });
 /** Producer 0 uses no transactions. The others may end theirs after a batch. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { FEATURE_LEVEL } from '../../../../src/protocol/feature-levels.ts';
+import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
 import { inCluster } from './support.ts';
 
 test.each([

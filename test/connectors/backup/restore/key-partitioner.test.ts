@@ -1,9 +1,9 @@
 /** A restore does not check the partitions of keys, so lookups may rely only on the checks of the original topic. */
 
 import { expect, test } from 'vitest';
-import type { Backup } from '../../../../src/connectors/backup/restore/history.ts';
-import type { TargetFacts } from '../../../../src/connectors/backup/restore/target-facts.ts';
-import { planSettings } from '../../../../src/connectors/backup/restore/topic-plan.ts';
+import type { Backup } from '../../../../src/backups/runner/restore/history.ts';
+import type { TargetFacts } from '../../../../src/backups/runner/restore/target-facts.ts';
+import { planSettings } from '../../../../src/backups/runner/restore/topic-plan.ts';
 import { inCluster } from './support.ts';
 
 const configs = { 'key.partitioner': 'murmur2' };

@@ -1,13 +1,13 @@
 /** The plan of a restore: what it predicts, what it rejects, and where consumers continue. */
 import { describe, expect, test } from 'vitest';
-import { lastSemanticsOf } from '../../../../src/client/admin/streams-semantics.ts';
+import { lastSemanticsOf } from '../../../../src/streams/admin/streams-semantics.ts';
 import { string } from '../../../../src/client/index.ts';
-import { entryName, spareName } from '../../../../src/connectors/backup/catalog.ts';
-import { createBackup } from '../../../../src/connectors/backup/create.ts';
-import { verifyBackup } from '../../../../src/connectors/backup/inspect.ts';
-import { segmentsOf } from '../../../../src/connectors/backup/manifest.ts';
-import { runRestore } from '../../../../src/connectors/backup/restore/restore.ts';
-import { ArchivedObjectError } from '../../../../src/storage/object-store/object-store.ts';
+import { entryName, spareName } from '../../../../src/backups/runner/catalog.ts';
+import { createBackup } from '../../../../src/backups/runner/create.ts';
+import { verifyBackup } from '../../../../src/backups/runner/inspect.ts';
+import { segmentsOf } from '../../../../src/backups/runner/manifest.ts';
+import { runRestore } from '../../../../src/backups/runner/restore/restore.ts';
+import { ArchivedObjectError } from '../../../../src/core/storage/object-store/object-store.ts';
 import { inCluster, type Scene, valuesOf } from './support.ts';
 
 const DAY_MS = 86_400_000;

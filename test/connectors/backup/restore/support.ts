@@ -3,16 +3,16 @@ import { SimCluster } from '../../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../../chaos/workloads/client-machine.ts';
 import { string } from '../../../../src/client/index.ts';
-import { createBackup } from '../../../../src/connectors/backup/create.ts';
-import type { RestoreOptions } from '../../../../src/connectors/backup/restore/options.ts';
-import { planRestore, runRestore } from '../../../../src/connectors/backup/restore/restore.ts';
+import { createBackup } from '../../../../src/backups/runner/create.ts';
+import type { RestoreOptions } from '../../../../src/backups/runner/restore/options.ts';
+import { planRestore, runRestore } from '../../../../src/backups/runner/restore/restore.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../../../src/client/admin/operations.ts';
-import '../../../../src/client/admin/queues/queues.ts';
-import '../../../../src/client/queue/engine.ts';
-import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import type { NodeConfigInput } from '../../../../src/server/config/config.ts';
-import { readOnly } from '../../../../src/storage/object-store/object-store.ts';
+import '../../../../src/queues/client/admin/queues.ts';
+import '../../../../src/queues/client/engine.ts';
+import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
+import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
+import { readOnly } from '../../../../src/core/storage/object-store/object-store.ts';
 import { MemoryObjectStore } from '../../../storage/object-store/memory-store.ts';
 
 interface Options {

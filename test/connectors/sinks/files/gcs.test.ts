@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { gcs } from '../../../../src/connectors/sinks/files/gcs.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import { sinkRecord } from '../records.ts';

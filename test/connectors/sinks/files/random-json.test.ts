@@ -1,7 +1,7 @@
 /** Random records of every schema language survive the destinations that store JSON, for any split into batches. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { openSearch } from '../../../../src/connectors/sinks/opensearch/index.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import { BulkServer } from '../opensearch/bulk-server.ts';

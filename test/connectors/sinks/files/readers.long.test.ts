@@ -1,7 +1,7 @@
 /** Checks that pyarrow and DuckDB read the output of a Parquet sink correctly. */
 
 import { describe, expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { startCluster } from '../../../../src/testing/index.ts';
 import { printJson, scalarText } from '../../../../src/values/json.ts';
 import { Decimal, isNumeric } from '../../../../src/values/numbers.ts';

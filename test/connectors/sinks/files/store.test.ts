@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { sinkRecord } from '../records.ts';
 import { at, Group, MemoryObjectStore, recordOf, recordsOf, storeOn } from './support.ts';
 

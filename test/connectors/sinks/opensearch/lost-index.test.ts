@@ -1,7 +1,7 @@
 /** The offsets of a group also advance without a write, so they alone do not show that an index has existed. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { sink } from '../../../../src/connectors/sinks/index.ts';
 import { useSinks, WAIT } from '../pause-support.ts';
 import { BulkServer } from './bulk-server.ts';

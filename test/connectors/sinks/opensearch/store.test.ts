@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { makeCertificate } from '../../../../src/cli/cluster/certificates.ts';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { awsServiceOf, openSearch } from '../../../../src/connectors/sinks/opensearch/index.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../../src/connectors/sinks/store.ts';
-import { silentMeter } from '../../../../src/platform/metrics/silent-meter.ts';
-import type { Meter } from '../../../../src/platform/ports.ts';
+import { silentMeter } from '../../../../src/core/platform/metrics/silent-meter.ts';
+import type { Meter } from '../../../../src/core/platform/ports.ts';
 import { sinkRecord } from '../records.ts';
 import { BulkServer } from './bulk-server.ts';
 

@@ -1,15 +1,15 @@
 /** The claimable jobs of one queue without a node: a table, the compacted log of its records, and a manual clock. */
 
-import { KafkaError } from '../../../../src/protocol/errors/errors.ts';
-import type { CallBatch } from '../../../../src/protocol/messages/job-calls.ts';
+import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
+import type { CallBatch } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import {
   CHILD_STATES,
   type ChangeArgs,
   CLAIMABLE_STATES,
   type JobChange,
   type NewJob,
-} from '../../../../src/protocol/queues/job-calls.ts';
-import { parseJobKey } from '../../../../src/protocol/queues/job-tracking.ts';
+} from '../../../../src/queues/protocol/job-calls.ts';
+import { parseJobKey } from '../../../../src/queues/protocol/job-tracking.ts';
 import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
 import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
 import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';

@@ -1,7 +1,7 @@
 /** Draws calls on a few ids, so that they meet. Some are invalid. */
 
 import type { Prng } from '../../../../chaos/sim/prng.ts';
-import type { JobChange } from '../../../../src/protocol/queues/job-calls.ts';
+import type { JobChange } from '../../../../src/queues/protocol/job-calls.ts';
 import type { ClaimWorld } from './claim-world.ts';
 
 export const QUEUES = ['a', 'b', 'c'];

@@ -1,7 +1,7 @@
 /** The removal of flows. The expected events are those of BullMQ's Lua scripts. */
 
 import { expect, test, vi } from 'vitest';
-import { parseJobKey } from '../../../../src/protocol/queues/job-tracking.ts';
+import { parseJobKey } from '../../../../src/queues/protocol/job-tracking.ts';
 import { idsOf } from '../support.ts';
 import { ClaimWorld, flowOf } from './claim-world.ts';
 

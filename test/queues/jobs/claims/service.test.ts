@@ -1,12 +1,12 @@
 /** Claimable jobs on a node: ACLs, the feature level, the memory limit, and the ids that tracked jobs share. */
 
 // Virtual time would run out during the client's dynamic imports.
-import '../../../../src/client/security.ts';
+import '../../../../src/core/client/security.ts';
 import { expect, test } from 'vitest';
-import { ClaimClient } from '../../../../src/client/queue/claims/claim-client.ts';
-import { FEATURE_LEVEL } from '../../../../src/protocol/feature-levels.ts';
-import type { NewJob } from '../../../../src/protocol/queues/job-calls.ts';
-import type { NodeConfigInput } from '../../../../src/server/config/config.ts';
+import { ClaimClient } from '../../../../src/queues/client/claims/claim-client.ts';
+import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
+import type { NewJob } from '../../../../src/queues/protocol/job-calls.ts';
+import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
 import { simulatedQueue } from '../../../client/queue/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
-import type { FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import type { FetchSessionCache } from '../../../../src/core/server/apis/fetch-sessions/cache.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 
 const NAMES = ['a/0', 'a/1', 'a/2', 'b/0', 'b/1'];

@@ -1,10 +1,10 @@
-import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
-import type { FetchRequest, FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
-import type { Complete } from '../../../../src/protocol/schema.ts';
+import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
+import type { FetchRequest, FetchResponse } from '../../../../src/core/protocol/messages/fetch.ts';
+import type { Complete } from '../../../../src/core/protocol/schema.ts';
 import {
   FetchSessionCache,
   type FetchSessionLimits,
-} from '../../../../src/server/apis/fetch-sessions/cache.ts';
+} from '../../../../src/core/server/apis/fetch-sessions/cache.ts';
 
 type Request = Complete<FetchRequest>;
 export type Fetched = FetchResponse['responses'][number]['partitions'][number];

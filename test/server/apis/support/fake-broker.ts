@@ -1,44 +1,44 @@
 /** A broker whose layers below are fakes, for the tests of its handlers. */
 
 import { expect } from 'vitest';
-import { GroupCoordinator } from '../../../../src/cluster/coordinator/coordinator.ts';
-import { ShareCoordinator } from '../../../../src/cluster/coordinator/share/coordinator.ts';
-import { TransactionCoordinator } from '../../../../src/cluster/coordinator/transactions/coordinator.ts';
-import type { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
-import { OFFSETS_TOPIC_ID } from '../../../../src/cluster/metadata/offsets-topic.ts';
-import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { GroupCoordinator } from '../../../../src/core/cluster/coordinator/coordinator.ts';
+import { ShareCoordinator } from '../../../../src/queues/coordinator/coordinator.ts';
+import { TransactionCoordinator } from '../../../../src/core/cluster/coordinator/transactions/coordinator.ts';
+import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
+import { OFFSETS_TOPIC_ID } from '../../../../src/core/cluster/metadata/offsets-topic.ts';
+import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
-import { LogLevels } from '../../../../src/platform/logging/log-levels.ts';
-import type { DiskSpace } from '../../../../src/platform/ports.ts';
-import { Slabs } from '../../../../src/platform/slabs.ts';
-import type { Api } from '../../../../src/protocol/api.ts';
+import { LogLevels } from '../../../../src/core/platform/logging/log-levels.ts';
+import type { DiskSpace } from '../../../../src/core/platform/ports.ts';
+import { Slabs } from '../../../../src/core/platform/slabs.ts';
+import type { Api } from '../../../../src/core/protocol/api.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
   encodeRequest,
-} from '../../../../src/protocol/encoding/codec.ts';
-import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
-import type { DescribeQuorumResponse } from '../../../../src/protocol/messages/describe-quorum.ts';
-import type { FetchRequest, FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
-import type { ProduceResponse } from '../../../../src/protocol/messages/produce.ts';
+} from '../../../../src/core/protocol/encoding/codec.ts';
+import { ERROR_CODE, KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
+import type { DescribeQuorumResponse } from '../../../../src/core/protocol/messages/describe-quorum.ts';
+import type { FetchRequest, FetchResponse } from '../../../../src/core/protocol/messages/fetch.ts';
+import type { ProduceResponse } from '../../../../src/core/protocol/messages/produce.ts';
 import { DeadLetterIndexes } from '../../../../src/queues/share/dead-letter-index.ts';
 import { ShareService } from '../../../../src/queues/share/service.ts';
-import { EndUserLimiter } from '../../../../src/security/end-user-limiter.ts';
-import { ANONYMOUS } from '../../../../src/security/principal.ts';
-import { AccessControl } from '../../../../src/server/apis/auth/access-control.ts';
-import { Authenticator } from '../../../../src/server/apis/auth/authenticator.ts';
-import { BatchCompressor } from '../../../../src/server/apis/compression/batch-compressor.ts';
-import { BROKER_DEFAULTS, type BrokerContext } from '../../../../src/server/apis/context.ts';
-import { FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
-import { KeyedWrites } from '../../../../src/server/apis/keyed-writes.ts';
-import { Audit } from '../../../../src/server/apis/logging/audit.ts';
-import { Rejections } from '../../../../src/server/apis/logging/rejections.ts';
-import { OffsetsLog } from '../../../../src/server/apis/offsets-topic/log.ts';
-import type { RequestContext } from '../../../../src/server/apis/request-context.ts';
-import { brokerRoutes } from '../../../../src/server/apis/routes.ts';
-import { SwitchArrivals } from '../../../../src/server/apis/switch-arrivals.ts';
-import { DecompressionLimiter } from '../../../../src/server/apis/validation/decompression-limiter.ts';
-import { SchemaValidator } from '../../../../src/server/apis/validation/schema-validator.ts';
+import { EndUserLimiter } from '../../../../src/core/security/end-user-limiter.ts';
+import { ANONYMOUS } from '../../../../src/core/security/principal.ts';
+import { AccessControl } from '../../../../src/core/server/apis/auth/access-control.ts';
+import { Authenticator } from '../../../../src/core/server/apis/auth/authenticator.ts';
+import { BatchCompressor } from '../../../../src/core/server/apis/compression/batch-compressor.ts';
+import { BROKER_DEFAULTS, type BrokerContext } from '../../../../src/core/server/apis/context.ts';
+import { FetchSessionCache } from '../../../../src/core/server/apis/fetch-sessions/cache.ts';
+import { KeyedWrites } from '../../../../src/core/server/apis/keyed-writes.ts';
+import { Audit } from '../../../../src/core/server/apis/logging/audit.ts';
+import { Rejections } from '../../../../src/core/server/apis/logging/rejections.ts';
+import { OffsetsLog } from '../../../../src/core/server/apis/offsets-topic/log.ts';
+import type { RequestContext } from '../../../../src/core/server/apis/request-context.ts';
+import { brokerRoutes } from '../../../../src/core/server/apis/routes.ts';
+import { SwitchArrivals } from '../../../../src/core/server/apis/switch-arrivals.ts';
+import { DecompressionLimiter } from '../../../../src/core/server/apis/validation/decompression-limiter.ts';
+import { SchemaValidator } from '../../../../src/schemas/validation/schema-validator.ts';
 import {
   FakeLog,
   FakeLogger,

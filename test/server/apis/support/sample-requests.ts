@@ -1,10 +1,10 @@
 /** Sends a request of any API to the fake broker, and finds out whether it was denied. */
 
-import type { AnyApi } from '../../../../src/protocol/api.ts';
-import { ZERO_UUID } from '../../../../src/protocol/bytes/uuid.ts';
-import { ERROR_CODE, KafkaError } from '../../../../src/protocol/errors/errors.ts';
-import type { Schema } from '../../../../src/protocol/schema.ts';
-import { brokerRoutes } from '../../../../src/server/apis/routes.ts';
+import type { AnyApi } from '../../../../src/core/protocol/api.ts';
+import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
+import { ERROR_CODE, KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
+import type { Schema } from '../../../../src/core/protocol/schema.ts';
+import { brokerRoutes } from '../../../../src/core/server/apis/routes.ts';
 import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { CLIENT, world } from './fake-broker.ts';
 

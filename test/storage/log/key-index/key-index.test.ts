@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
-import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
-import { writeReplacing } from '../../../../src/storage/log/files/file-helpers.ts';
-import { checksumOf, viewOf } from '../../../../src/storage/log/keys/block.ts';
-import type { LogConfig } from '../../../../src/storage/log/log-config.ts';
+import { COMPRESSION } from '../../../../src/core/protocol/codecs/compression.ts';
+import { writeReplacing } from '../../../../src/core/storage/log/files/file-helpers.ts';
+import { checksumOf, viewOf } from '../../../../src/core/storage/log/keys/block.ts';
+import type { LogConfig } from '../../../../src/core/storage/log/log-config.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';
 import { TestNode, TOPIC } from '../support.ts';
 import {

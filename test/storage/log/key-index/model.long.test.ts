@@ -1,9 +1,9 @@
 /** Compares lookups with a plain reading of the log, after random changes, crashes and corruption of index files. */
 
 import { expect, test } from 'vitest';
-import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
-import type { LogDirectory } from '../../../../src/storage/log/log-directory.ts';
-import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';
+import { COMPRESSION } from '../../../../src/core/protocol/codecs/compression.ts';
+import type { LogDirectory } from '../../../../src/core/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../../src/core/storage/log/partition-log.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';
 import { TestNode, TOPIC } from '../support.ts';
 import {

@@ -1,11 +1,11 @@
 /** How a lookup of exact keys reads the index and the log. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { crc32c } from '../../../../src/protocol/bytes/crc32c.ts';
-import { COMPRESSION } from '../../../../src/protocol/codecs/compression.ts';
-import { partitionOfKey } from '../../../../src/protocol/keys/murmur2.ts';
-import { Block, ROOT_ENTRY } from '../../../../src/storage/log/keys/block.ts';
-import { decodeFooter, encodeFooter, FOOTER_BYTES } from '../../../../src/storage/log/keys/run.ts';
+import { crc32c } from '../../../../src/core/protocol/bytes/crc32c.ts';
+import { COMPRESSION } from '../../../../src/core/protocol/codecs/compression.ts';
+import { partitionOfKey } from '../../../../src/core/protocol/keys/murmur2.ts';
+import { Block, ROOT_ENTRY } from '../../../../src/core/storage/log/keys/block.ts';
+import { decodeFooter, encodeFooter, FOOTER_BYTES } from '../../../../src/core/storage/log/keys/run.ts';
 import { TestNode, TOPIC } from '../support.ts';
 import { endTransaction, find, keyFiles, put, type Row, settleIndex } from './support.ts';
 

@@ -1,21 +1,21 @@
 /** Writes keyed records to a log, and reads them both by lookups and by decoding every batch. */
 
 import { expect } from 'vitest';
-import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import {
   COMPRESSION,
   type CompressionId,
   loadCompressor,
   setCodecLoader,
-} from '../../../../src/protocol/codecs/compression.ts';
-import { nodeCodecs } from '../../../../src/protocol/codecs/native.ts';
-import { ATTRIBUTE, verifyBatch } from '../../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../../src/protocol/records/record-decoder.ts';
-import { readMarker } from '../../../../src/protocol/records/transaction-marker.ts';
-import { type KeyQuery, KeySelection } from '../../../../src/storage/log/keys/key-query.ts';
-import { lookUp } from '../../../../src/storage/log/keys/lookup.ts';
-import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';
+} from '../../../../src/core/protocol/codecs/compression.ts';
+import { nodeCodecs } from '../../../../src/core/protocol/codecs/native.ts';
+import { ATTRIBUTE, verifyBatch } from '../../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
+import { readMarker } from '../../../../src/core/protocol/records/transaction-marker.ts';
+import { type KeyQuery, KeySelection } from '../../../../src/core/storage/log/keys/key-query.ts';
+import { lookUp } from '../../../../src/core/storage/log/keys/lookup.ts';
+import type { PartitionLog } from '../../../../src/core/storage/log/partition-log.ts';
 import { PARTITION_DIR, TestNode, TOPIC } from '../support.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));

@@ -1,5 +1,5 @@
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
-import type { LeaderProposal } from '../../../../src/storage/replication/partition-leader-core.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import type { LeaderProposal } from '../../../../src/core/storage/replication/partition-leader-core.ts';
 
 export interface PartitionState {
   readonly replicas: readonly number[];

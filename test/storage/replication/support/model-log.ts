@@ -1,4 +1,4 @@
-import type { EpochEnd, LogView } from '../../../../src/storage/replication/types.ts';
+import type { EpochEnd, LogView } from '../../../../src/core/storage/replication/types.ts';
 
 export interface ModelRecord {
   readonly epoch: number;

@@ -1,6 +1,6 @@
 /** Invariants checked after every event of the replication simulation. */
 
-import type { PartitionLeaderCore } from '../../../../src/storage/replication/partition-leader-core.ts';
+import type { PartitionLeaderCore } from '../../../../src/core/storage/replication/partition-leader-core.ts';
 import type { PartitionState } from './model-controller.ts';
 import type { ModelLog, ModelRecord } from './model-log.ts';
 

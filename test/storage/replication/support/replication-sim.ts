@@ -1,8 +1,8 @@
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
-import { findDivergence, mustStartOver } from '../../../../src/storage/replication/divergence.ts';
-import type { AlterOutcome } from '../../../../src/storage/replication/isr-state.ts';
-import { PartitionFollowerCore } from '../../../../src/storage/replication/partition-follower-core.ts';
-import { PartitionLeaderCore } from '../../../../src/storage/replication/partition-leader-core.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import { findDivergence, mustStartOver } from '../../../../src/core/storage/replication/divergence.ts';
+import type { AlterOutcome } from '../../../../src/core/storage/replication/isr-state.ts';
+import { PartitionFollowerCore } from '../../../../src/core/storage/replication/partition-follower-core.ts';
+import { PartitionLeaderCore } from '../../../../src/core/storage/replication/partition-leader-core.ts';
 import { ModelController, type PartitionState } from './model-controller.ts';
 import { ModelLog, type ModelRecord } from './model-log.ts';
 import { type Replica, ReplicationInvariants } from './replication-invariants.ts';

@@ -1,26 +1,26 @@
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import type { Clock, Platform } from '../../../../src/platform/ports.ts';
-import { encodeRequest } from '../../../../src/protocol/encoding/codec.ts';
-import { ERROR_CODE, errorDefinition } from '../../../../src/protocol/errors/errors.ts';
+import type { Clock, Platform } from '../../../../src/core/platform/ports.ts';
+import { encodeRequest } from '../../../../src/core/protocol/encoding/codec.ts';
+import { ERROR_CODE, errorDefinition } from '../../../../src/core/protocol/errors/errors.ts';
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,
-} from '../../../../src/protocol/messages/alter-partition.ts';
-import { Fetch, type FetchRequest, type FetchResponse } from '../../../../src/protocol/messages/fetch.ts';
-import { splitBatches } from '../../../../src/protocol/records/record-batch.ts';
-import { RecordBatchBuilder } from '../../../../src/protocol/records/record-batch-builder.ts';
-import { decodeRecords } from '../../../../src/protocol/records/record-decoder.ts';
+} from '../../../../src/core/protocol/messages/alter-partition.ts';
+import { Fetch, type FetchRequest, type FetchResponse } from '../../../../src/core/protocol/messages/fetch.ts';
+import { splitBatches } from '../../../../src/core/protocol/records/record-batch.ts';
+import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
+import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
 import {
   DEFAULT_LOG_CONFIG,
   type LogConfig,
   type LogLimits,
-} from '../../../../src/storage/log/log-config.ts';
-import { LogDirectory, type LogPolicy } from '../../../../src/storage/log/log-directory.ts';
-import type { ReserveResponse } from '../../../../src/storage/replication/fetch-purgatory.ts';
-import type { Partition } from '../../../../src/storage/replication/partition.ts';
-import type { ProducedPartition } from '../../../../src/storage/replication/partition-leader.ts';
-import { ReplicaManager } from '../../../../src/storage/replication/replica-manager.ts';
-import type { PartitionAssignment, ReplicationLimits } from '../../../../src/storage/replication/types.ts';
+} from '../../../../src/core/storage/log/log-config.ts';
+import { LogDirectory, type LogPolicy } from '../../../../src/core/storage/log/log-directory.ts';
+import type { ReserveResponse } from '../../../../src/core/storage/replication/fetch-purgatory.ts';
+import type { Partition } from '../../../../src/core/storage/replication/partition.ts';
+import type { ProducedPartition } from '../../../../src/core/storage/replication/partition-leader.ts';
+import { ReplicaManager } from '../../../../src/core/storage/replication/replica-manager.ts';
+import type { PartitionAssignment, ReplicationLimits } from '../../../../src/core/storage/replication/types.ts';
 import { PERMIT_ALL } from '../../log/support.ts';
 import { ModelController } from './model-controller.ts';
 

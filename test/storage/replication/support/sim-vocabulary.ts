@@ -1,15 +1,15 @@
 /** The event and message types of the replication simulation. */
 
-import { ERROR_CODE } from '../../../../src/protocol/errors/errors.ts';
-import type { AlterOutcome } from '../../../../src/storage/replication/isr-state.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import type { AlterOutcome } from '../../../../src/core/storage/replication/isr-state.ts';
 import type {
   FetchedPartition,
   FetchPosition,
-} from '../../../../src/storage/replication/partition-follower-core.ts';
+} from '../../../../src/core/storage/replication/partition-follower-core.ts';
 import type {
   LeaderProposal,
   PartitionLeaderCore,
-} from '../../../../src/storage/replication/partition-leader-core.ts';
+} from '../../../../src/core/storage/replication/partition-leader-core.ts';
 import type { ModelRecord } from './model-log.ts';
 
 /** One simulation event: its kind and the node that it affects. */

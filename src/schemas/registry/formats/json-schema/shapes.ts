@@ -9,7 +9,7 @@ import {
   expandedSize,
   PatternError,
   REGEX_SIZE_MAX,
-} from '../../../../platform/text/patterns.ts';
+} from '../../../../core/platform/text/patterns.ts';
 import { InvalidSchema } from '../format.ts';
 import { isArray, isNumber, isObject, type Json, type JsonObject, sortedJson, writeJson } from '../json.ts';
 import { regexSizeMax, spend, TooExpensive } from '../work-budget.ts';

@@ -2,7 +2,7 @@
  * The Protobuf schema format (proto2, proto3 and editions), with the canonical form and compatibility rules
  * of Confluent's registry.
  */
-import { asError } from '../../../../platform/as-error.ts';
+import { asError } from '../../../../core/platform/as-error.ts';
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { checkLength } from '../json.ts';
 import { spend, TooExpensive } from '../work-budget.ts';

@@ -3,8 +3,8 @@
  * are its expected trace, and `#` starts a comment. The first comment is the title of the test.
  */
 
-import type { RaftLimits, ReplicaKey } from '../../../../../src/cluster/raft/types.ts';
-import { DEFAULT_RAFT_LIMITS } from '../../../../../src/cluster/raft/types.ts';
+import type { RaftLimits, ReplicaKey } from '../../../../../src/core/cluster/raft/types.ts';
+import { DEFAULT_RAFT_LIMITS } from '../../../../../src/core/cluster/raft/types.ts';
 import type { Links } from './network.ts';
 import { ScenarioWorld } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** Formats scenario traces. `3@2` is the entry at index 3 in epoch 2, and `3'` is voter 3 with a new disk. */
 
-import type { RaftState } from '../../../../../src/cluster/raft/state.ts';
+import type { RaftState } from '../../../../../src/core/cluster/raft/state.ts';
 import type {
   Effect,
   Entry,
@@ -8,7 +8,7 @@ import type {
   Request,
   Response,
   VoterSet,
-} from '../../../../../src/cluster/raft/types.ts';
+} from '../../../../../src/core/cluster/raft/types.ts';
 
 const position = (index: number, epoch: number) => `${index}@${epoch}`;
 export const votersOf = ({ voters, vacant }: VoterSet) =>

@@ -1,4 +1,4 @@
-import { RaftCore } from '../../../../../src/cluster/raft/core.ts';
+import { RaftCore } from '../../../../../src/core/cluster/raft/core.ts';
 import type {
   Effect,
   Input,
@@ -8,9 +8,9 @@ import type {
   ReplicaKey,
   Request,
   VoterChange,
-} from '../../../../../src/cluster/raft/types.ts';
-import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../../src/cluster/raft/types.ts';
-import { crc32c } from '../../../../../src/protocol/bytes/crc32c.ts';
+} from '../../../../../src/core/cluster/raft/types.ts';
+import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../../src/core/cluster/raft/types.ts';
+import { crc32c } from '../../../../../src/core/protocol/bytes/crc32c.ts';
 import { blank, keepSnapshot, type SimDurable, write } from '../durable.ts';
 import { type Message, Network } from './network.ts';
 import { changesOf, entriesOf, look, requestText, responseText, statusOf, votersOf } from './words.ts';

@@ -1,9 +1,0 @@
-/** Reads the cluster's record of its backups. */
-
-import { DescribeBackups } from '../../protocol/messages/backups.ts';
-import type { AdminCalls } from './calls.ts';
-import type { BackupStatus } from './operation-types.ts';
-
-export function describeBackups(calls: AdminCalls): Promise<BackupStatus> {
-  return calls.retry((attempt) => calls.cluster.sendAny(DescribeBackups, {}, attempt));
-}
