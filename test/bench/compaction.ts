@@ -18,7 +18,7 @@ import { crc32cJs, setCrc32c } from '../../src/core/protocol/bytes/crc32c.ts';
 import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/core/storage/log/log-config.ts';
 import { LogDirectory } from '../../src/core/storage/log/log-directory.ts';
-import { PERMIT_ALL } from '../storage/log/support.ts';
+import { PERMIT_ALL } from '../core/storage/log/support.ts';
 
 const MB = 1e6;
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';

@@ -21,7 +21,7 @@ import {
   fakeRandom,
   settled,
   topicRecords,
-} from '../cluster/coordinator/support/fakes.ts';
+} from '../core/cluster/coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const OTHER_TOPIC = 'AgICAgICAgICAgICAgICAg';

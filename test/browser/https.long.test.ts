@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeCertificate } from '../../src/cli/cluster/certificates.ts';
 import type * as BrowserClient from '../../src/client/browser.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
+import { AUDIENCE, Issuer } from '../core/server/support/issuer.ts';
 import { chromium, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';
 

@@ -26,7 +26,7 @@ export const TIME_BOUNDED: readonly string[] = [
   'test/chaos/real/partial-ports.long.test.ts',
   'test/browser/client.long.test.ts',
   'test/cli/graceful-stop.long.test.ts',
-  'test/connectors/mirror/switch.long.test.ts',
+  'test/mirrors/switch.long.test.ts',
   'test/connectors/postgres/connections.long.test.ts',
   'test/console/console.long.test.ts',
   // Their erasure cells keep a whole core busy.

@@ -12,7 +12,7 @@ interface AllowedSkip {
 
 export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   {
-    file: 'test/server/listener-security.test.ts',
+    file: 'test/core/server/listener-security.test.ts',
     name: 'needs ::1',
     reason: 'containers often have no IPv6 loopback address',
   },
@@ -42,7 +42,7 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     reason: 'only root can add a network interface',
   },
   {
-    file: 'test/platform/disk/directory-lock.test.ts',
+    file: 'test/core/platform/disk/directory-lock.test.ts',
     name: 'two containers',
     reason: 'an unprivileged container cannot create a network namespace',
   },

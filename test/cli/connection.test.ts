@@ -7,8 +7,8 @@ import { connectionProblem, withConnection } from '../../src/cli/connection.ts';
 import { Odradek, type OdradekOptions } from '../../src/client/node.ts';
 import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { hasOpenssl, testCertificate } from '../transport/support/certificates.ts';
-import { recordingLogger } from '../transport/support/recording-logger.ts';
+import { hasOpenssl, testCertificate } from '../core/transport/support/certificates.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 /** Returns functions that return the errors of an admin request and of a send. */
 function failuresOf(options: OdradekOptions) {

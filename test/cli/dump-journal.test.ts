@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { walkSegment } from '../../src/cli/dump/segment-walk.ts';
 import type { LogFiles } from '../../src/core/storage/log/files/log-files.ts';
-import { batch } from '../storage/log/support.ts';
+import { batch } from '../core/storage/log/support.ts';
 import { runBin } from './support/bin.ts';
 
 test('a dump keeps the last batches if the node removes the padding after them to journal its next writes', async () => {

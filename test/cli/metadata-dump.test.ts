@@ -5,7 +5,7 @@ import { readRaftDirectory } from '../../src/cli/dump/raft-directory.ts';
 import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
 import { encodeFrame } from '../../src/core/cluster/raft/wal-format.ts';
 import { METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { MemoryDisk } from '../cluster/raft/support/memory-disk.ts';
+import { MemoryDisk } from '../core/cluster/raft/support/memory-disk.ts';
 
 /** Its base64 is the same at any alignment. */
 const KEY = new Uint8Array(32).fill(255);

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
-import { STEADY_LIMITS } from '../server/support/steady-cluster.ts';
+import { STEADY_LIMITS } from '../core/server/support/steady-cluster.ts';
 import { runBin } from './support/bin.ts';
 
 test('alter warns when it adds partitions to a compacted topic', async () => {

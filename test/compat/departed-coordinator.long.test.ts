@@ -1,8 +1,8 @@
 /** Clients that cache their coordinator keep working when its node shuts down gracefully and stays down. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
-import { metadataOf } from '../server/support/kafka-listener.ts';
-import { KafkaPeer } from '../server/support/kafka-peer.ts';
+import { metadataOf } from '../core/server/support/kafka-listener.ts';
+import { KafkaPeer } from '../core/server/support/kafka-peer.ts';
 import { pythonWith } from './client-packages.ts';
 import { type CompatCluster, startCluster } from './support.ts';
 import { pythonProducer, type StepwiseProducer } from './transactions/producers.ts';

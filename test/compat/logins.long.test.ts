@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { owner, security } from '../server/support/owner.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 import { hasJava } from './kafka-jars.ts';
 import { KafkaTools } from './kafka-tools.ts';
 import { hasKcat, run } from './support.ts';

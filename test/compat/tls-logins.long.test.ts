@@ -14,7 +14,7 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { QUICK_JVM } from '../counterparts/java.ts';
-import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
+import { AUDIENCE, Issuer } from '../core/server/support/issuer.ts';
 import { pythonWith } from './client-packages.ts';
 import { hasJava } from './kafka-jars.ts';
 import { KafkaTools, ToolsJvm } from './kafka-tools.ts';

@@ -7,7 +7,7 @@ import { defineApp, typed } from '../../src/app/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';
 import { statusOf, writeState } from '../connectors/runtime/support.ts';
-import { owner, security } from '../server/support/owner.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 import { accessibilityViolationsOf } from './accessibility.ts';
 
 const MARKUP = `<img src=x>${'w'.repeat(200)}`;

@@ -7,7 +7,7 @@ import { UnrecoverableError } from '../../src/client/node.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';
-import { owner, security } from '../server/support/owner.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 import { accessibilityViolationsOf } from './accessibility.ts';
 
 async function start(config = {}) {

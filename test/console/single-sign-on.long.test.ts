@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
-import { owner, security } from '../server/support/owner.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 import { accessibilityViolationsOf } from './accessibility.ts';
 import { CLIENT, listen, startProvider } from './support/provider.ts';
 

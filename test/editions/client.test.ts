@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { type ConsumerOptions, json, string } from '../../src/client/index.ts';
 import { OdradekLive } from '../../src/client/live/node.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { simulated } from '../client/support/simulated.ts';
+import { simulated } from '../core/client/support/simulated.ts';
 
 async function setUp(edition?: number) {
   const sim = await simulated(1, 1, { topicDefaults: { replicationFactor: 1 } });

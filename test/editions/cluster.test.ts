@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { nodeConfig } from '../../src/core/server/config/config-check.ts';
-import { simulated } from '../client/support/simulated.ts';
+import { simulated } from '../core/client/support/simulated.ts';
 
 const MIN_ISR = 'min.insync.replicas';
 

@@ -17,7 +17,7 @@ import { CallLane } from '../../src/queues/client/claims/call-lane.ts';
 import { ClaimClient } from '../../src/queues/client/claims/claim-client.ts';
 import { JobOwner } from '../../src/queues/client/claims/job-owner.ts';
 import { loadCron } from '../../src/queues/scheduler/cron.ts';
-import { startFrom } from '../storage/tiering/data-copies.ts';
+import { startFrom } from '../core/storage/tiering/data-copies.ts';
 
 const fixture: { writtenAtMs: number; events: unknown[]; files: Record<string, string> } = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'claimable-jobs-1.json.gz'))).toString(),

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { parseMessage } from '../../src/connectors/outbox/message.ts';
 import { receiptIn } from '../../src/queues/protocol/job-receipts.ts';
-import { simulatedQueue } from '../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../queues/client/simulated-queue.ts';
 import { claimableQueue } from '../queues/jobs/support.ts';
 
 const MESSAGE =

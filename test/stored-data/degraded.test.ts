@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { startFrom } from '../storage/tiering/data-copies.ts';
+import { startFrom } from '../core/storage/tiering/data-copies.ts';
 
 const fixture: Record<string, string>[] = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'degraded-1.json.gz'))).toString(),

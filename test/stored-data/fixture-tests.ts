@@ -28,7 +28,7 @@ import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { writeAtomically } from '../../src/core/storage/log/files/file-helpers.ts';
 import * as dsl from '../../src/streams/index.ts';
 import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
-import { produceOf } from '../server/support/kafka-listener.ts';
+import { produceOf } from '../core/server/support/kafka-listener.ts';
 
 interface StoredRecord {
   readonly partition: number;

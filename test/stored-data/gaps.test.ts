@@ -11,11 +11,11 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { listBackupIds } from '../../src/backups/runner/catalog.ts';
 import { verifyBackup } from '../../src/backups/runner/inspect.ts';
-import { numbered } from '../connectors/backup/backed-up-cluster.ts';
-import { consume } from '../connectors/backup/corrupt-cluster.ts';
-import { inCluster, valuesOf } from '../connectors/backup/restore/support.ts';
-import { MemoryObjectStore } from '../storage/object-store/memory-store.ts';
-import { startFrom } from '../storage/tiering/data-copies.ts';
+import { numbered } from '../backups/backed-up-cluster.ts';
+import { consume } from '../backups/corrupt-cluster.ts';
+import { inCluster, valuesOf } from '../backups/restore/support.ts';
+import { MemoryObjectStore } from '../core/storage/object-store/memory-store.ts';
+import { startFrom } from '../core/storage/tiering/data-copies.ts';
 
 const fixture: Record<'files' | 'objects' | 'backups', Record<string, string>> = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'gaps-1.json.gz'))).toString(),

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { TrackedStore } from '../../src/queues/jobs/tracked-store.ts';
 import { ClaimWorld } from '../queues/jobs/claims/claim-world.ts';
-import { newTrees } from '../storage/trees/support.ts';
+import { newTrees } from '../queues/trees/support.ts';
 
 const recordOf = (text: string) => ({ value: Buffer.from(text), headers: [], timestamp: 0 });
 

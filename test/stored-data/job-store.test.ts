@@ -11,7 +11,7 @@ import { ClaimStore } from '../../src/queues/jobs/claims/claim-store.ts';
 import { STORE_VERSION } from '../../src/queues/jobs/store/job-store.ts';
 import { TrackedStore } from '../../src/queues/jobs/tracked-store.ts';
 import { ClaimWorld } from '../queues/jobs/claims/claim-world.ts';
-import { newTrees } from '../storage/trees/support.ts';
+import { newTrees } from '../queues/trees/support.ts';
 
 test('a job store of version 1 has its jobs, and the index keys that they have today', async () => {
   const disk = new MemoryDisk();

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { StrayNotes } from '../../src/queues/jobs/stray-notes.ts';
-import { newTrees } from '../storage/trees/support.ts';
+import { newTrees } from '../queues/trees/support.ts';
 
 test('pending withdrawals are read, and invalid ones are skipped', () => {
   const notes = new StrayNotes(newTrees());

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Job, Worker } from '../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { STEADY_LIMITS } from '../server/support/steady-cluster.ts';
+import { STEADY_LIMITS } from '../core/server/support/steady-cluster.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -59,7 +59,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     scenario: 'restoreTimes',
     seedsMax: 20,
     trips: 'has no receipt',
-    test: { file: 'test/connectors/backup/restore/plan.test.ts', title: 'rewinds a group that may write' },
+    test: { file: 'test/backups/restore/plan.test.ts', title: 'rewinds a group that may write' },
   },
   {
     name: 'restore keeps the later state of a queue',

@@ -20,7 +20,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     scenario: 'compaction',
     seedsMax: 200,
     test: {
-      file: 'test/storage/log/compaction.test.ts',
+      file: 'test/core/storage/log/compaction.test.ts',
       title: 'a tombstone is removed only after its retention time and when all replicas have it',
     },
   },
@@ -33,7 +33,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     scenario: 'compaction',
     seedsMax: 200,
     test: {
-      file: 'test/storage/log/compaction.test.ts',
+      file: 'test/core/storage/log/compaction.test.ts',
       title: 'retained transactional records need no marker',
     },
   },
@@ -45,7 +45,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: 'if (!isCommit) return;',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/storage/log/dead-share.test.ts', title: 'learns its outcome after compaction' },
+    test: { file: 'test/core/storage/log/dead-share.test.ts', title: 'learns its outcome after compaction' },
   },
   {
     name: 'segment shifted before its progress is durable',
@@ -56,7 +56,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     scenario: 'scripted',
     seedsMax: 1,
     test: {
-      file: 'test/storage/log/retention-by-size.test.ts',
+      file: 'test/core/storage/log/retention-by-size.test.ts',
       title: 'failure at every step, and another in recovery',
     },
   },
@@ -108,7 +108,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: 'if (isCatchingUp && lastOffset < 0) this.retention',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/server/erasure-readers.test.ts', title: 'keeps the age of what it copies' },
+    test: { file: 'test/core/server/erasure-readers.test.ts', title: 'keeps the age of what it copies' },
   },
   {
     name: 'erasure: a restart resets the clock',
@@ -118,6 +118,6 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/server/erasure-deadline.test.ts', title: 'do not postpone an erasure' },
+    test: { file: 'test/core/server/erasure-deadline.test.ts', title: 'do not postpone an erasure' },
   },
 ];

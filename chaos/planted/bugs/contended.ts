@@ -10,7 +10,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'return this.image();',
     scenario: 'contended',
     seedsMax: 300,
-    test: { file: 'test/cluster/coordinator/coordinator.test.ts', title: 'fetches only committed offsets' },
+    test: { file: 'test/core/cluster/coordinator/coordinator.test.ts', title: 'fetches only committed offsets' },
   },
   {
     name: 'topic answered before it is committed',
@@ -20,7 +20,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'if (index >= 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
     seedsMax: 300,
-    test: { file: 'test/cluster/controller/shell.test.ts', title: 'a response waits for its commit' },
+    test: { file: 'test/core/cluster/controller/shell.test.ts', title: 'a response waits for its commit' },
   },
   {
     name: 'refusal before what it rests on is committed',
@@ -31,7 +31,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     scenario: 'contended',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/shell.test.ts',
+      file: 'test/core/cluster/controller/shell.test.ts',
       title: 'a deposed controller does not reject requests based on its stale image',
     },
   },
@@ -45,7 +45,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     scenario: 'frozen',
     seedsMax: 300,
     test: {
-      file: 'test/cluster/raft/replication.test.ts',
+      file: 'test/core/cluster/raft/replication.test.ts',
       title: 'notifies a deposed leader before applying the entries of its successor',
       trips: 'and believes to lead',
     },

@@ -12,7 +12,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
     seedsMax: 60,
     trips: 'records lost outside the named gaps',
     test: {
-      file: 'test/connectors/backup/corruption.test.ts',
+      file: 'test/backups/corruption.test.ts',
       title: 'a replica that returns with the records fills the gap',
     },
   },

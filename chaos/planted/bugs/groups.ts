@@ -39,7 +39,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'lateMembers',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/coordinator/late-requests.test.ts',
+      file: 'test/core/cluster/coordinator/late-requests.test.ts',
       title: 'a delayed commit does not overwrite a newer one',
     },
   },
@@ -62,7 +62,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'membership',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/coordinator/heartbeats.test.ts',
+      file: 'test/core/cluster/coordinator/heartbeats.test.ts',
       title: 'reassigns partitions only after the previous owner has acknowledged their revocation',
     },
   },
@@ -86,7 +86,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     trips: 'offsets not linearizable',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/coordinator/coordinator.test.ts',
+      file: 'test/core/cluster/coordinator/coordinator.test.ts',
       title: 'batches the commits that arrive while an append is in flight',
     },
   },
@@ -99,7 +99,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'staticMembers',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/coordinator/membership.test.ts',
+      file: 'test/core/cluster/coordinator/membership.test.ts',
       title: 'keeps its instance id while it is alive',
       trips: 'is consumed by',
     },
@@ -113,7 +113,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'mixedMembers',
     seedsMax: 300,
     test: {
-      file: 'test/cluster/coordinator/migration.test.ts',
+      file: 'test/core/cluster/coordinator/migration.test.ts',
       title: 'the new member gets no partition that a classic member still owns',
     },
   },
@@ -126,7 +126,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'staticMembers',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/coordinator/membership.test.ts',
+      file: 'test/core/cluster/coordinator/membership.test.ts',
       title: 'keeps its instance id while it is alive',
     },
   },
@@ -139,7 +139,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'staticMembers',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/coordinator/membership.test.ts',
+      file: 'test/core/cluster/coordinator/membership.test.ts',
       title: 'gets its partitions back after a crash',
     },
   },
@@ -152,7 +152,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'lateGenerations',
     seedsMax: 300,
     test: {
-      file: 'test/cluster/coordinator/classic/classic-group.test.ts',
+      file: 'test/core/cluster/coordinator/classic/classic-group.test.ts',
       title: 'members can commit in the old generation until all have rejoined',
     },
   },
@@ -165,7 +165,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'lateGenerations',
     seedsMax: 300,
     test: {
-      file: 'test/cluster/coordinator/classic/classic-group.test.ts',
+      file: 'test/core/cluster/coordinator/classic/classic-group.test.ts',
       title: 'an assignment is not applied to the next generation',
     },
   },
@@ -177,6 +177,6 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: 'false &&',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/server/erasure-deadline.test.ts', title: 'the name of a deleted group leaves' },
+    test: { file: 'test/core/server/erasure-deadline.test.ts', title: 'the name of a deleted group leaves' },
   },
 ];

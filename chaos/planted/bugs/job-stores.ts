@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-const TREES = 'test/storage/trees/tree-store.test.ts';
+const TREES = 'test/queues/trees/tree-store.test.ts';
 const CASCADES = 'test/queues/jobs/cascades.test.ts';
 const CHECKPOINTS = 'test/queues/jobs/checkpoints.test.ts';
 

@@ -22,7 +22,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     seedsMax: 60,
     trips: 'unnoticed',
     test: {
-      file: 'test/connectors/mirror/hazards.test.ts',
+      file: 'test/mirrors/hazards.test.ts',
       title: 'rewrote its last records in the same leader epoch',
     },
   },
@@ -65,7 +65,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     scenario: 'mirrorFailovers',
     seedsMax: 60,
     trips: 'stays open',
-    test: { file: 'test/connectors/mirror/hazards.test.ts', title: 'are aborted by a forced promotion' },
+    test: { file: 'test/mirrors/hazards.test.ts', title: 'are aborted by a forced promotion' },
   },
   {
     name: 'mirror target aborts a transaction of the source as hanging',
@@ -76,7 +76,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     scenario: 'mirrorFailovers',
     seedsMax: 60,
     test: {
-      file: 'test/connectors/mirror/hazards.test.ts',
+      file: 'test/mirrors/hazards.test.ts',
       title: 'stay open in the copy, and hold up a promotion',
     },
   },
@@ -88,7 +88,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     by: 'false',
     scenario: 'scripted',
     seedsMax: 0,
-    test: { file: 'test/connectors/mirror/migration.test.ts', title: 'can repeat its last commit' },
+    test: { file: 'test/mirrors/migration.test.ts', title: 'can repeat its last commit' },
   },
   {
     name: 'mirror drops the offsets of a group that has moved',
@@ -98,7 +98,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     by: 'false',
     scenario: 'scripted',
     seedsMax: 0,
-    test: { file: 'test/connectors/mirror/migration.test.ts', title: 'unless the group has moved' },
+    test: { file: 'test/mirrors/migration.test.ts', title: 'unless the group has moved' },
   },
   {
     name: 'standby keeps the records beyond its cut',

@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-const CONTROLLER_TESTS = 'test/cluster/controller/operations.test.ts';
+const CONTROLLER_TESTS = 'test/core/cluster/controller/operations.test.ts';
 
 export const OPERATION_BUGS: readonly PlantedBug[] = [
   {

@@ -31,7 +31,7 @@ export const PROGRAM_BUGS: readonly PlantedBug[] = [
     seedsMax: 1,
     // Generated programs reach this too rarely for a search of bounded time.
     test: {
-      file: 'test/client/consumer/progress.test.ts',
+      file: 'test/core/client/consumer/progress.test.ts',
       title: 'a handler can commit its own record, but not pass an unfinished one',
     },
   },

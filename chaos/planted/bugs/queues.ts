@@ -151,7 +151,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/server/copies/single-records.test.ts', title: 'what a forced promotion brings back' },
+    test: { file: 'test/queues/copies/single-records.test.ts', title: 'what a forced promotion brings back' },
   },
   {
     name: 'single records: a whole batch is erased',

@@ -10,7 +10,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: "s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: false });",
     scenario: 'votes',
     seedsMax: 2000,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'vote-synced-first.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'vote-synced-first.txt' },
   },
   {
     name: 'old epoch committed by counting',
@@ -20,7 +20,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'elections',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'figure-8.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'figure-8.txt' },
   },
   {
     name: 'quorum leader counts what it has not synced',
@@ -39,7 +39,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 's.reply(token, response, { afterSync: false });',
     scenario: 'votes',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'acknowledgements.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'acknowledgements.txt' },
   },
   {
     name: 'quorum log not written again after a failed sync',
@@ -58,7 +58,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'armRetryTimer(s, nowMs);',
     scenario: 'short',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'observer.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'observer.txt' },
   },
   {
     name: 'leader stands again in its old epoch',
@@ -68,7 +68,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'if (s.votedFor === undefined || keyOf(s.votedFor) !== keyOf(s.self)) s.setHardState(s.epoch + 1, s.self);',
     scenario: 'votes',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'restarted-leader.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'restarted-leader.txt' },
   },
   {
     name: 'completion of a truncated append',
@@ -79,7 +79,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'slowWriters',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/replication.test.ts',
+      file: 'test/core/cluster/raft/replication.test.ts',
       title: 'does not mark rewritten entries as synced after two truncations',
     },
   },
@@ -92,7 +92,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'return lastEpoch >= 0 && lastIndex >= 0;',
     scenario: 'lagging',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
   },
   {
     name: 'truncated tail resurrected',
@@ -103,7 +103,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'overwrites',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/storage.test.ts',
+      file: 'test/core/cluster/raft/storage.test.ts',
       title: 'does not resurrect entries truncated at or below the snapshot',
     },
   },
@@ -116,7 +116,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'short',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/raft/node.test.ts',
+      file: 'test/core/cluster/raft/node.test.ts',
       title: 'restores the state machine from an installed snapshot',
     },
   },
@@ -138,7 +138,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'lagging',
     seedsMax: 300,
     test: {
-      file: 'test/cluster/raft/node.test.ts',
+      file: 'test/core/cluster/raft/node.test.ts',
       title: 'restores the state machine from an installed snapshot',
     },
   },
@@ -150,7 +150,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'const base = s.log.syncedIndex;',
     scenario: 'short',
     seedsMax: 2000,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'snapshot-keeps-tail.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'snapshot-keeps-tail.txt' },
   },
   {
     name: 'leader without its majority stays',
@@ -161,7 +161,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'cutOff',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/scenarios.test.ts',
+      file: 'test/core/cluster/raft/scenarios.test.ts',
       title: 'check-quorum.txt',
       trips: 'node 1 never becomes resigned',
     },
@@ -174,7 +174,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '!hasLiveLeader(s, from, nowMs);',
     scenario: 'lagging',
     seedsMax: 2000,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
   },
   {
     name: 'inherited brokers are never fenced',
@@ -186,7 +186,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'silence',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/controller/brokers.test.ts',
+      file: 'test/core/cluster/controller/brokers.test.ts',
       title: 'a broker that died with the old controller is fenced within one session',
     },
   },
@@ -199,7 +199,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     scenario: 'silence',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/controller/brokers.test.ts',
+      file: 'test/core/cluster/controller/brokers.test.ts',
       title: 'a controller stall does not cause brokers to be fenced',
     },
   },
@@ -211,6 +211,6 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: "s.role === 'follower' && !hasLiveLeader(s, s.self, nowMs)) {",
     scenario: 'stops',
     seedsMax: 2000,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'leadership-transfer.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'leadership-transfer.txt' },
   },
 ];

@@ -38,7 +38,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'short',
     seedsMax: 50,
     test: {
-      file: 'test/storage/replication/partition-leader.test.ts',
+      file: 'test/core/storage/replication/partition-leader.test.ts',
       title: 'is the lowest synced offset in the ISR, including the leader',
     },
   },
@@ -60,7 +60,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'failovers',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/replica-manager.test.ts',
+      file: 'test/core/storage/replication/replica-manager.test.ts',
       title: 'a deposed leader does not count toward a commit before its own records are on disk',
     },
   },
@@ -73,7 +73,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'joining',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/partitions.test.ts',
+      file: 'test/core/cluster/controller/partitions.test.ts',
       title: 'a replica may join only if its broker is unfenced and has not restarted',
       trips: 'a fenced broker is in the ISR',
     },
@@ -86,7 +86,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (repeated !== undefined) return undefined;',
     scenario: 'failovers',
     seedsMax: 50,
-    test: { file: 'test/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
+    test: { file: 'test/core/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
   },
   {
     name: 'consumers read beyond the high watermark',
@@ -97,7 +97,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'failovers',
     seedsMax: 300,
     test: {
-      file: 'test/storage/replication/fetch.test.ts',
+      file: 'test/core/storage/replication/fetch.test.ts',
       title: 'a consumer gets only the records below the high watermark',
     },
   },
@@ -119,7 +119,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'failovers',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/divergence.test.ts',
+      file: 'test/core/storage/replication/divergence.test.ts',
       title: 'ignores the records and high watermark of a diverging response',
     },
   },
@@ -132,7 +132,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'overtaken',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/partition-leader.test.ts',
+      file: 'test/core/storage/replication/partition-leader.test.ts',
       title: 'a metadata update that arrives after the response is ignored',
     },
   },
@@ -145,7 +145,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'lateExpansions',
     seedsMax: 50,
     test: {
-      file: 'test/storage/replication/partition-leader.test.ts',
+      file: 'test/core/storage/replication/partition-leader.test.ts',
       title: 'a rejection after a lost response bumps the partition epoch',
     },
   },
@@ -159,7 +159,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'lateExpansions',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/partitions.test.ts',
+      file: 'test/core/cluster/controller/partitions.test.ts',
       title: 'an unchanged ISR still bumps the partition epoch',
     },
   },
@@ -172,7 +172,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'joining',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/partition-leader.test.ts',
+      file: 'test/core/storage/replication/partition-leader.test.ts',
       title: 'does not advance below min.insync.replicas',
     },
   },
@@ -185,7 +185,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'late',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/controller/partitions.test.ts',
+      file: 'test/core/cluster/controller/partitions.test.ts',
       title: 'the last ISR member loses its eligibility after an unclean shutdown',
     },
   },
@@ -199,7 +199,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'rejoins',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/controller/partitions.test.ts',
+      file: 'test/core/cluster/controller/partitions.test.ts',
       title: 'a replica may join only if its broker is unfenced and has not restarted',
     },
   },
@@ -212,7 +212,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'failovers',
     seedsMax: 50,
     test: {
-      file: 'test/storage/replication/partition-leader.test.ts',
+      file: 'test/core/storage/replication/partition-leader.test.ts',
       title: 'waits for every member to fetch in this leader epoch',
     },
   },
@@ -224,7 +224,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'failovers',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
+    test: { file: 'test/core/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
   },
   {
     name: 'sequence gap accepted',
@@ -235,7 +235,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'gaps',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/producer-states.test.ts',
+      file: 'test/core/storage/log/producer-states.test.ts',
       title: 'an unknown producer must start at sequence 0 and continue without gaps',
     },
   },
@@ -248,7 +248,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'alternating',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/replica-manager.test.ts',
+      file: 'test/core/storage/replication/replica-manager.test.ts',
       title: 'a follower that needs two truncations commits nothing after the first',
     },
   },
@@ -270,7 +270,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'retention',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/retention.test.ts',
+      file: 'test/core/storage/log/retention.test.ts',
       title: 'removes whole old segments, never above the high watermark',
     },
   },
@@ -283,7 +283,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'unsynced',
     seedsMax: 2000,
     test: {
-      file: 'test/client/consumer.test.ts',
+      file: 'test/core/client/consumer.test.ts',
       title: 'a consumer reports truncation and resumes at the diverging offset',
     },
   },
@@ -296,7 +296,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'unsynced',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/controller/partitions.test.ts',
+      file: 'test/core/cluster/controller/partitions.test.ts',
       title: 'an unclean restart removes a replica from the ELR',
     },
   },
@@ -309,7 +309,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'moves',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/reassignments.test.ts',
+      file: 'test/core/cluster/controller/reassignments.test.ts',
       title: 'removes replicas only when the remaining ones are in sync',
     },
   },
@@ -331,7 +331,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenario: 'deposed',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/produce.test.ts',
+      file: 'test/core/storage/replication/produce.test.ts',
       title: 'a deposed leader returns the new leader to both waiting and new requests',
     },
   },

@@ -21,7 +21,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'short',
     seedsMax: 500,
     test: {
-      file: 'test/storage/log/direct-writes.test.ts',
+      file: 'test/core/storage/log/direct-writes.test.ts',
       title: 'when a segment is rolled by age and no append follows',
     },
   },
@@ -81,7 +81,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'votes',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/node.test.ts',
+      file: 'test/core/cluster/raft/node.test.ts',
       title: 'keeps a committed entry if a power loss discards everything',
     },
   },
@@ -94,7 +94,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'votes',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/node.test.ts',
+      file: 'test/core/cluster/raft/node.test.ts',
       title: 'keeps a committed entry if a power loss discards everything',
     },
   },
@@ -107,7 +107,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'short',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/recovery.test.ts',
+      file: 'test/core/storage/log/recovery.test.ts',
       title: 'the first acknowledged records of a new segment survive a power loss',
     },
   },
@@ -120,7 +120,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'marks',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/recovery.test.ts',
+      file: 'test/core/storage/log/recovery.test.ts',
       title: 'a clean shutdown marker from before a crash is not trusted',
     },
   },
@@ -133,7 +133,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'failingStarts',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/failing-disk.test.ts',
+      file: 'test/core/storage/log/failing-disk.test.ts',
       title: 'data is also rewritten after an fsync fails during recovery',
     },
   },
@@ -170,7 +170,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'rot',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/recovery.test.ts',
+      file: 'test/core/storage/log/recovery.test.ts',
       title: 'a changed byte is corruption even in the last batch',
     },
   },
@@ -183,7 +183,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'rottenTails',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/recovery.test.ts',
+      file: 'test/core/storage/log/recovery.test.ts',
       title: 'an invalid batch below the recovery point is never treated as a torn tail',
     },
   },
@@ -195,7 +195,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'true;',
     scenario: 'rot',
     seedsMax: 2000,
-    test: { file: 'test/cluster/raft/storage.test.ts', title: 'distinguishes corruption from a torn tail' },
+    test: { file: 'test/core/cluster/raft/storage.test.ts', title: 'distinguishes corruption from a torn tail' },
   },
   {
     name: 'bit rot taken for a torn tail after a power loss',
@@ -205,7 +205,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'corruption.pageCacheLost',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'valid zeros taken for an unwritten sector',
@@ -215,7 +215,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'return true;',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'bit rot in the last journal frame taken for a torn write',
@@ -225,7 +225,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'entry.isCorrupt',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
   },
   {
     name: 'sectors of the quorum log left unmarked',
@@ -236,7 +236,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'rottenTails',
     seedsMax: 2000,
     test: {
-      file: 'test/cluster/raft/torn-frames.test.ts',
+      file: 'test/core/cluster/raft/torn-frames.test.ts',
       title: 'is corrupt if a byte has changed',
     },
   },
@@ -249,7 +249,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'rot',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/replication/corruption.test.ts',
+      file: 'test/core/storage/replication/corruption.test.ts',
       title: 'is rebuilt from its leader once it is out of the ISR',
     },
   },
@@ -271,7 +271,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'oldRot',
     seedsMax: 50,
     test: {
-      file: 'test/storage/log/scrub.test.ts',
+      file: 'test/core/storage/log/scrub.test.ts',
       title: 'when the segment is due, and takes the log offline',
     },
   },
@@ -284,7 +284,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'fullDisks',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/full-disk.test.ts',
+      file: 'test/core/storage/log/full-disk.test.ts',
       title: 'in the middle of a batch rejects appends until space is freed',
     },
   },
@@ -298,7 +298,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     scenario: 'untold',
     seedsMax: 2000,
     test: {
-      file: 'test/storage/log/recovery.test.ts',
+      file: 'test/core/storage/log/recovery.test.ts',
       title: 'an unreported loss is reported by the next process',
     },
   },

@@ -89,7 +89,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierMoves',
     seedsMax: 60,
     trips: 'producer state lost',
-    test: { file: 'test/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
+    test: { file: 'test/core/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
   },
   {
     name: 'tiers: new replica lacks the epochs of uploaded records',
@@ -100,7 +100,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierMoves',
     seedsMax: 60,
     trips: 'wrong leader epoch',
-    test: { file: 'test/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
+    test: { file: 'test/core/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
   },
   {
     name: 'tiers: retention by size counts both tiers',
@@ -121,7 +121,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierRetention',
     seedsMax: 60,
     trips: 'wrong offset for a time',
-    test: { file: 'test/storage/log/tiers.test.ts', title: 'respect a log start that moves meanwhile' },
+    test: { file: 'test/core/storage/log/tiers.test.ts', title: 'respect a log start that moves meanwhile' },
   },
   {
     name: 'tiers: uploads stop after everything was deleted',
@@ -152,7 +152,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierFailovers',
     seedsMax: 60,
     trips: 'wait for local retention',
-    test: { file: 'test/storage/log/tiers.test.ts', title: 'is not blocked by future timestamps' },
+    test: { file: 'test/core/storage/log/tiers.test.ts', title: 'is not blocked by future timestamps' },
   },
   {
     name: 'tiers: unclean leader ignores uploaded records',

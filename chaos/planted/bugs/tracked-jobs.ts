@@ -91,7 +91,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     seedsMax: 500,
     trips: 'job model',
     test: {
-      file: 'test/client/queue/job-owner.test.ts',
+      file: 'test/queues/client/job-owner.test.ts',
       title: 'a lookup or command after a commit sees the job that it has added',
     },
   },
@@ -104,7 +104,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     scenario: 'jobModel',
     seedsMax: 30,
     trips: 'job model',
-    test: { file: 'test/client/queue/job-records.test.ts', title: 'with the ticket that it had' },
+    test: { file: 'test/queues/client/job-records.test.ts', title: 'with the ticket that it had' },
   },
   {
     name: 'tracked job in the model is redriven although its id is in use',
@@ -165,6 +165,6 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     scenario: 'jobModel',
     seedsMax: 30,
     trips: 'job model',
-    test: { file: 'test/client/queue/job-records.test.ts', title: 'cancels the rest after a failure' },
+    test: { file: 'test/queues/client/job-records.test.ts', title: 'cancels the rest after a failure' },
   },
 ];

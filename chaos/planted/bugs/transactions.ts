@@ -85,7 +85,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     scenario,
     seedsMax: 50,
     test: {
-      file: 'test/storage/log/transactions.test.ts',
+      file: 'test/core/storage/log/transactions.test.ts',
       title: 'stays at the oldest open transaction until its marker is replicated',
     },
   },
@@ -100,7 +100,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     scenario,
     seedsMax: 300,
     test: {
-      file: 'test/cluster/coordinator/transactions/rules.test.ts',
+      file: 'test/core/cluster/coordinator/transactions/rules.test.ts',
       title: 'fences the previous producer after aborting its transaction',
     },
   },
@@ -122,7 +122,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     scenario: 'lateTransactions',
     seedsMax: 20,
     test: {
-      file: 'test/storage/log/transactions.test.ts',
+      file: 'test/core/storage/log/transactions.test.ts',
       title: 'unless its transaction is open on the partition or verified by the coordinator',
     },
   },

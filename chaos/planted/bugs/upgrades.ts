@@ -11,7 +11,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenario: 'upgrades',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/feature-levels.test.ts',
+      file: 'test/core/cluster/controller/feature-levels.test.ts',
       title: 'rises only when all brokers and voters support a newer version',
       trips: 'broker 4 supports protocol version 2 at most',
     },
@@ -25,7 +25,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenario: 'upgrades',
     seedsMax: 50,
     test: {
-      file: 'test/cluster/controller/feature-levels.test.ts',
+      file: 'test/core/cluster/controller/feature-levels.test.ts',
       title: 'is raised by a new controller from the versions in heartbeats',
     },
   },

@@ -3,7 +3,7 @@ import type { PlantedBug } from '../planted-bug.ts';
 const planted = { scenario: 'voters', seedsMax: 50 } as const;
 const scripted = { scenario: 'scripted', seedsMax: 1 } as const;
 
-/** Bugs in voter changes. `test/cluster/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
+/** Bugs in voter changes. `test/core/cluster/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
 export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed over an open change',
@@ -13,7 +13,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'voters',
     seedsMax: 500,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'voter-rejections.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'voter-rejections.txt' },
   },
   {
     name: 'removed leader counts itself',
@@ -30,7 +30,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'if (isRemovalCommitted(s)) startResigning(s, nowMs);',
     by: 'void isRemovalCommitted;',
     ...planted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'leader-removes-itself.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'leader-removes-itself.txt' },
   },
   {
     name: 'acknowledgements counted by node, not by disk',
@@ -48,7 +48,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'target.voterId === this.#self.id;',
     ...planted,
     test: {
-      file: 'test/cluster/raft/node.test.ts',
+      file: 'test/core/cluster/raft/node.test.ts',
       title: 'rejects requests for another cluster id or its previous directory id',
     },
   },
@@ -59,7 +59,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'set.voters.some((voter) => isSame(voter, replica));',
     by: 'set.voters.some((voter) => voter.id === replica.id);',
     ...planted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
   },
   {
     name: 'wiped voter never takes its seat',
@@ -68,7 +68,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'maybeReplaceWiped(s, nowMs);',
     by: 'void maybeReplaceWiped;',
     ...planted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
   },
   {
     name: 'in sync before the vote is back',
@@ -88,7 +88,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'if (!s.noOpCommitted && s.log.lastIndex === s.epochStartIndex) return apply(s, change, nowMs);',
     scenario: 'openEpochs',
     seedsMax: 50,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'voter-change-own-epoch.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'voter-change-own-epoch.txt' },
   },
   {
     name: 'election does not wait for a longer log',
@@ -97,7 +97,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'if (nowMs >= untilMs) campaign(s, nowMs, false);',
     by: 'if (untilMs >= 0) campaign(s, nowMs, false);',
     ...scripted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-election.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'older-disk-election.txt' },
   },
   {
     name: 'election waits forever for a longer log',
@@ -106,7 +106,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'deferral.lastMs = nowMs;',
     by: 's.deferral = undefined;',
     ...scripted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-partition.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'older-disk-partition.txt' },
   },
   {
     name: 'stopped voter counts for uncommitted entries',
@@ -115,7 +115,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'progress.matchIndex = Math.min(progress.matchIndex, s.commitIndex);',
     by: '',
     ...scripted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'older-disk.txt' },
   },
   {
     name: 'two leaders of one epoch taken for one',
@@ -124,7 +124,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'epoch === own.epoch && nonce !== own.nonce',
     by: 'epoch === own.epoch && nonce < 0',
     ...scripted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-same-epoch.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'older-disk-same-epoch.txt' },
   },
   {
     name: 'vote for a log that lacks committed entries',
@@ -133,7 +133,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: '!lacksCommitted(s, request.epochs ?? [])',
     by: '!lacksCommitted(s, [])',
     ...scripted,
-    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'older-disk-outvoted.txt' },
+    test: { file: 'test/core/cluster/raft/scenarios.test.ts', title: 'older-disk-outvoted.txt' },
   },
   {
     name: 'commit index forgotten at a restart',
@@ -143,7 +143,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: '',
     ...scripted,
     test: {
-      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      file: 'test/core/server/wrong-node/wrong-voter.test.ts',
       title: 'makes the voter with the only copy stop when it returns',
     },
   },
@@ -155,7 +155,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'return ',
     ...scripted,
     test: {
-      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      file: 'test/core/server/wrong-node/wrong-voter.test.ts',
       title: 'does not vote until it has caught up, even after a restart',
     },
   },
@@ -167,7 +167,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'if (s.votedFor !== undefined) return true;',
     ...scripted,
     test: {
-      file: 'test/cluster/raft/replication.test.ts',
+      file: 'test/core/cluster/raft/replication.test.ts',
       title: 'does not repeat a vote, because a twin of the candidate could be asking',
       trips: 'a node votes once per epoch',
     },
@@ -180,7 +180,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'resolve(false);',
     ...scripted,
     test: {
-      file: 'test/server/wrong-node/wrong-voter.test.ts',
+      file: 'test/core/server/wrong-node/wrong-voter.test.ts',
       title: 'stays out of the election when the leader fails',
     },
   },

@@ -20,7 +20,7 @@ const ENTRY_BYTES = 100;
 const ENTRIES_PER_SUBSCRIPTION = 10;
 /**
  * The most heap that each part of a subscription needs, besides the characters of keys and prefixes. A partition
- * needs it only while the reader is behind. `test/server/subscriptions/memory.test.ts` measures them.
+ * needs it only while the reader is behind. `test/live/subscriptions/memory.test.ts` measures them.
  */
 const BYTES = { subscription: 2500, partition: 250, key: 150, prefix: 500, lastRecord: 100 };
 

@@ -10,9 +10,9 @@ import type { AppModel } from '../../../src/app/model.ts';
 import { listAccess } from '../../../src/client/admin/role-changes.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
-import { inCluster, type Scene } from '../../connectors/backup/restore/support.ts';
-import { linkOf } from '../../connectors/mirror/links.ts';
-import { between } from '../../connectors/mirror/support.ts';
+import { inCluster, type Scene } from '../../backups/restore/support.ts';
+import { linkOf } from '../../mirrors/links.ts';
+import { between } from '../../mirrors/support.ts';
 import { appOf, NIGHTLY, queue, SHOP, topic } from './models.ts';
 
 await loadCron();

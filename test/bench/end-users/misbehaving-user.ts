@@ -8,7 +8,7 @@ import {
   failureIn,
   RawClient,
   type RawClientOptions,
-} from '../../server/support/raw-client.ts';
+} from '../../core/server/support/raw-client.ts';
 import {
   addressOf,
   type Deployment,

@@ -12,7 +12,7 @@ import { FROM, Subscribe, type SubscribeRequest } from '../../../src/core/protoc
 import type { ProducerStamp } from '../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { times } from '../../fuzz/harness/draw.ts';
-import { encode, failureIn } from '../../server/support/raw-client.ts';
+import { encode, failureIn } from '../../core/server/support/raw-client.ts';
 import {
   addressOf,
   CONNECTIONS_PER_ADDRESS_MAX,

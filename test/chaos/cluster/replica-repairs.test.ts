@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { ClusterWatch } from '../../../chaos/invariants/index.ts';
 import { LogEnds } from '../../../src/core/cluster/controller/partitions/log-ends.ts';
 import { PartitionFollowerCore } from '../../../src/core/storage/replication/partition-follower-core.ts';
-import { startScene } from '../../server/wrong-node/scene.ts';
+import { startScene } from '../../core/server/wrong-node/scene.ts';
 
 /** A compacted partition, whose batches the invariants cannot compare, on two nodes that are not voters. */
 async function watchedScene(minIsr: number) {

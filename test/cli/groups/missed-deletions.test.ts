@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
-import { originOf } from '../../server/http/support.ts';
+import { originOf } from '../../http/support.ts';
 import { odradek } from '../support/in-process.ts';
 
 test('a group that has missed a tombstone is described and measured, until that is cleared', async () => {

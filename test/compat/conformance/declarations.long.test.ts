@@ -30,7 +30,7 @@ import { FindCoordinator } from '../../../src/core/protocol/messages/find-coordi
 import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
 import { OffsetCommit } from '../../../src/core/protocol/messages/offset-commit.ts';
-import { KafkaPeer } from '../../server/support/kafka-peer.ts';
+import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 import { type Brokers, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
 
 const MIN_ISR = 'min.insync.replicas';

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { StreamsGroupHeartbeat } from '../../../src/core/protocol/messages/streams-group-heartbeat.ts';
-import { KafkaPeer } from '../../server/support/kafka-peer.ts';
+import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 import { hasJava } from '../kafka-jars.ts';
 import { type Brokers, IS_KAFKA, START_TIMEOUT_MS, startBrokers } from './brokers.ts';
 

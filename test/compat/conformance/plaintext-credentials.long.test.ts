@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
-import { owner, security } from '../../server/support/owner.ts';
-import { recordingLogger } from '../../transport/support/recording-logger.ts';
+import { owner, security } from '../../core/server/support/owner.ts';
+import { recordingLogger } from '../../core/transport/support/recording-logger.ts';
 import { hasKcat, run } from '../support.ts';
 import { IS_KAFKA } from './brokers.ts';
 

@@ -11,7 +11,7 @@ import { JoinGroup } from '../../../src/core/protocol/messages/join-group.ts';
 import { OffsetDelete } from '../../../src/core/protocol/messages/offset-delete.ts';
 import { OffsetFetch } from '../../../src/core/protocol/messages/offset-fetch.ts';
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
-import { KafkaPeer } from '../../server/support/kafka-peer.ts';
+import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 import { BUILD_TIMEOUT_MS, hasGo, kafkaGo, readWithKafkaGo } from '../kafka-go/program.ts';
 import { hasJava } from '../kafka-jars.ts';
 import { hasKcat, run } from '../support.ts';

@@ -11,7 +11,7 @@ import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { owner, security } from '../../server/support/owner.ts';
+import { owner, security } from '../../core/server/support/owner.ts';
 import { SharedData, SharedStore } from '../sinks/shared-store.ts';
 import { STALE, statusOf, writeState } from './support.ts';
 

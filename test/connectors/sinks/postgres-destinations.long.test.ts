@@ -9,7 +9,7 @@ import { sink } from '../../../src/connectors/sinks/index.ts';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
-import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
+import { MemoryObjectStore } from '../../core/storage/object-store/memory-store.ts';
 import { useSinks } from './pause-support.ts';
 import { usePostgres } from './postgres-support.ts';
 

@@ -13,7 +13,7 @@ import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { startCluster } from '../../../src/testing/index.ts';
-import { MemoryObjectStore as BackupStore } from '../../storage/object-store/memory-store.ts';
+import { MemoryObjectStore as BackupStore } from '../../core/storage/object-store/memory-store.ts';
 import { MemoryObjectStore, storeOn } from './files/support.ts';
 import { BulkServer } from './opensearch/bulk-server.ts';
 import { SharedData, SharedStore } from './shared-store.ts';

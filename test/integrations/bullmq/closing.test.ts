@@ -3,7 +3,7 @@
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { expect, test } from 'vitest';
 import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
-import { simulatedCalls } from '../../client/calls/parts.ts';
+import { simulatedCalls } from '../../core/client/calls/parts.ts';
 import { gate, OPTIONS } from './support.ts';
 
 /** Freezes the node while a worker reports a result. */

@@ -6,7 +6,7 @@ import { StoredMap } from '../../../src/queues/jobs/claims/stored-maps.ts';
 import { StatusWriter } from '../../../src/queues/jobs/status-writer.ts';
 import { JobStore } from '../../../src/queues/jobs/store/job-store.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
-import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { never, range, simulatedQueue } from '../client/simulated-queue.ts';
 import { flowOf } from './claims/claim-world.ts';
 import { claimableQueue, countCalls, idsOf } from './support.ts';
 

@@ -8,7 +8,7 @@ import { StatusReplica } from '../../../src/queues/jobs/store/status-replica.ts'
 import { TRACKED_ROWS } from '../../../src/queues/jobs/store/tracked-rows.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
 import { PAGE_BYTES } from '../../../src/queues/trees/page.ts';
-import { never, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { never, simulatedQueue } from '../client/simulated-queue.ts';
 import { claimableQueue, idsOf, storeOf } from './support.ts';
 
 const JOBS = 600;

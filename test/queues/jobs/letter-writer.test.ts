@@ -5,7 +5,7 @@ import { UnrecoverableError } from '../../../src/client/index.ts';
 import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { TransactionalWriter } from '../../../src/queues/scheduler/transactional-writer.ts';
-import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 
 async function setUp(nodes: 1 | 3, values = ['parent']) {
   const t = await simulatedQueue(nodes);

@@ -7,7 +7,7 @@ import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { Rows } from '../../../src/queues/jobs/store/rows.ts';
 import { TrackedStore } from '../../../src/queues/jobs/tracked-store.ts';
 import { DelayIndex } from '../../../src/queues/scheduler/delay-index.ts';
-import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 import { claimableQueue, countCalls, idsOf, storeOf } from './support.ts';
 
 const JOBS = 6_000;

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { mustGiveWay } from '../../../src/queues/jobs/memory-budget.ts';
-import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 import { claimableQueue, idsOf, storeOf } from './support.ts';
 
 const BYTES_MAX = 2 ** 17;

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { JOB_COMMAND, JOB_VERDICT } from '../../../src/queues/protocol/messages/update-jobs.ts';
-import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 import { storeOf } from './support.ts';
 import { CONTENT, TableWorld } from './table-world.ts';
 

@@ -6,7 +6,7 @@ import { JobTable } from '../../../src/queues/jobs/job-table.ts';
 import { Placements } from '../../../src/queues/jobs/placements.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
-import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { never, range, simulatedQueue } from '../client/simulated-queue.ts';
 
 const LATER = { delayMs: 86_400_000 };
 

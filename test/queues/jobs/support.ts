@@ -3,7 +3,7 @@
 import { onTestFinished } from 'vitest';
 import { ClaimClient } from '../../../src/queues/client/claims/claim-client.ts';
 import type { NewJob } from '../../../src/queues/protocol/job-calls.ts';
-import type { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import type { simulatedQueue } from '../client/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };
 

@@ -17,7 +17,7 @@ import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';
 import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import type { RecordContent } from '../../../src/queues/scheduler/routing.ts';
-import { newTrees } from '../../storage/trees/support.ts';
+import { newTrees } from '../trees/support.ts';
 
 export const QUEUE = 'q';
 export const CONTENT = { queue: QUEUE, topic: QUEUE, key: null, value: new Uint8Array(3), headers: [] };

@@ -9,7 +9,7 @@ import { DELAY_HEADER as H, JOB_DUE_HEADER } from '../../../src/queues/protocol/
 import { commandRecord, TRACKING_HEADER } from '../../../src/queues/protocol/job-tracking.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
-import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { NO_BACKOFF, range, simulatedQueue } from '../client/simulated-queue.ts';
 import { all } from './support.ts';
 
 const EVERY_SECOND = { everyMs: 1_000, track: true };

@@ -7,7 +7,7 @@ import { RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/re
 import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
 import { withRecords } from '../../../src/core/server/apis/compression/batch-rewrite.ts';
 import type { ReplicaLog } from '../../../src/core/storage/replication/types.ts';
-import { batch } from '../../server/support/kafka-listener.ts';
+import { batch } from '../../core/server/support/kafka-listener.ts';
 
 test('a new leader loads the codec of the batches that it reads', async () => {
   setCodecLoader(javascriptCodecs);

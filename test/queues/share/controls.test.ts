@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { OdradekNode } from '../../../src/node/odradek-node.ts';
-import { never, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { never, range, simulatedQueue } from '../client/simulated-queue.ts';
 
 type Sim = Awaited<ReturnType<typeof simulatedQueue>>;
 

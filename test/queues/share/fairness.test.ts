@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { KeyTurns } from '../../../src/queues/share/fairness/key-turns.ts';
-import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { NO_BACKOFF, range, simulatedQueue } from '../client/simulated-queue.ts';
 
 const jobsOf = (key: string, count: number) => range(count).map(() => ({ value: key, key }));
 const countOf = (log: string[], key: string) => log.filter((each) => each.startsWith(`${key}#`)).length;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 
 /** Sets up a waiting job, and a paused worker that knows only the current leader. */
 async function beforeHandover({ isController = false } = {}) {

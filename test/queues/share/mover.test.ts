@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type Job, string, text, UnrecoverableError } from '../../../src/client/index.ts';
-import { NO_BACKOFF, range, simulatedQueue } from '../../client/queue/simulated-queue.ts';
+import { NO_BACKOFF, range, simulatedQueue } from '../client/simulated-queue.ts';
 
 type Sim = Awaited<ReturnType<typeof simulatedQueue>>;
 

@@ -15,7 +15,7 @@ import { ShareFetch, type ShareFetchRequest } from '../../../src/queues/protocol
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
-import { simulated } from '../../client/support/simulated.ts';
+import { simulated } from '../../core/client/support/simulated.ts';
 
 async function setUp(
   nodes: 1 | 3,

@@ -1,7 +1,7 @@
 import '../../../src/queues/client/engine.ts';
 import { expect, test, vi } from 'vitest';
 import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
-import { range, tieredTopic } from '../../storage/tiering/tiered-topic.ts';
+import { range, tieredTopic } from '../../core/storage/tiering/tiered-topic.ts';
 
 /** Returns a queue whose six jobs are only in the store. */
 async function tieredQueue() {

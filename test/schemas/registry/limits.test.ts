@@ -6,9 +6,9 @@ import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { Cache } from '../../../src/schemas/serdes/cache.ts';
 import { jsonSchema, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { rawBatch, rawRecord, varints } from '../../protocol/support/raw-batches.ts';
-import { produceOf } from '../../server/support/kafka-listener.ts';
-import { KafkaPeer } from '../../server/support/kafka-peer.ts';
+import { rawBatch, rawRecord, varints } from '../../core/protocol/support/raw-batches.ts';
+import { produceOf } from '../../core/server/support/kafka-listener.ts';
+import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 
 let cluster: TestCluster;
 let url: string;

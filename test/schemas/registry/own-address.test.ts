@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
-import { hasOpenssl, testCertificate } from '../../transport/support/certificates.ts';
+import { hasOpenssl, testCertificate } from '../../core/transport/support/certificates.ts';
 
 /** Returns TLS settings whose certificate does not cover the address on which the node listens. */
 function tlsForLocalhost() {

@@ -7,9 +7,9 @@ import { RecordBatchBuilder, type RecordInput } from '../../../src/core/protocol
 import { avro, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { tagOf } from '../../../src/schemas/serdes/wire-format.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { errorName, produceOf } from '../../server/support/kafka-listener.ts';
-import { KafkaPeer } from '../../server/support/kafka-peer.ts';
-import { STEADY_LIMITS, untilApplied } from '../../server/support/steady-cluster.ts';
+import { errorName, produceOf } from '../../core/server/support/kafka-listener.ts';
+import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
+import { STEADY_LIMITS, untilApplied } from '../../core/server/support/steady-cluster.ts';
 import { record } from './rest.ts';
 
 let cluster: TestCluster;

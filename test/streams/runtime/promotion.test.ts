@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { count, streams } from '../../../src/streams/index.ts';
-import type { Scene, Side } from '../../connectors/mirror/links.ts';
-import { between } from '../../connectors/mirror/support.ts';
+import type { Scene, Side } from '../../mirrors/links.ts';
+import { between } from '../../mirrors/support.ts';
 
 type Shape = 'groupByKey' | 'groupBy';
 

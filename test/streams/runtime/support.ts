@@ -11,7 +11,7 @@ import {
   type StreamsOptions,
   streams,
 } from '../../../src/streams/index.ts';
-import { simulated } from '../../client/support/simulated.ts';
+import { simulated } from '../../core/client/support/simulated.ts';
 
 export const counting = (app: StreamsApp): void => {
   app.stream('in').groupByKey().aggregate('counts', count()).to('out');

@@ -1,6 +1,6 @@
 /**
  * Lists the config keys that must have the same value on all nodes, each with the rule that chooses the safe value
- * while they differ. Every other key is local to a node, and test/server/compared-settings.test.ts says why.
+ * while they differ. Every other key is local to a node, and test/core/server/compared-settings.test.ts says why.
  */
 
 import { withoutPasswords } from '../../platform/text/passwords.ts';

@@ -1,7 +1,7 @@
 /**
  * Reads a TCP socket without allocating a buffer for each read: into the frame that is being collected, or else into
  * a buffer that all sockets share. Node.js offers that as the option `onread`, but only for sockets that the caller
- * creates, so this file sets the same fields on an existing one. test/transport/pooled-reads.test.ts fails if a release
+ * creates, so this file sets the same fields on an existing one. test/core/transport/pooled-reads.test.ts fails if a release
  * of Node.js changes them, and the socket then reads as usual.
  */
 

@@ -486,7 +486,7 @@ function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: str
 /**
  * An accepted WebSocket whose message size limit can change while it is open. `ws` compares its limit with the sizes
  * that the frames of a message announce, before it buffers them, but offers no way to change the limit or to name
- * it in the close frame. test/transport/message-limits.test.ts fails if a release of `ws` breaks this class.
+ * it in the close frame. test/core/transport/message-limits.test.ts fails if a release of `ws` breaks this class.
  */
 export class LimitedWebSocket extends WebSocket {
   declare _receiver: Receiver | null | undefined;

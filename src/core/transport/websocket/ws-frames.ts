@@ -41,7 +41,7 @@ export function wholeFrame(parts: readonly Uint8Array[], bytes: number, isMasked
   return frame;
 }
 
-/** The internals of the `Receiver` of `ws`. test/transport/ws-frames.test.ts fails if a release changes them. */
+/** The internals of the `Receiver` of `ws`. test/core/transport/ws-frames.test.ts fails if a release changes them. */
 export interface Receiver {
   write(chunk: Buffer): boolean;
   /** False after a close frame or an error. */

@@ -13,7 +13,7 @@ import { parseJobKey } from '../../../../src/queues/protocol/job-tracking.ts';
 import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
 import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
 import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';
-import { newTrees } from '../../../storage/trees/support.ts';
+import { newTrees } from '../../trees/support.ts';
 
 type StoredRecord = Parameters<ClaimStore['load']>[1];
 

@@ -7,7 +7,7 @@ import { ClaimClient } from '../../../../src/queues/client/claims/claim-client.t
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
 import type { NewJob } from '../../../../src/queues/protocol/job-calls.ts';
 import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
-import { simulatedQueue } from '../../../client/queue/simulated-queue.ts';
+import { simulatedQueue } from '../../client/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };
 const DENIED = { code: 'TOPIC_AUTHORIZATION_FAILED' };
