@@ -1,7 +1,7 @@
 import { deltaOf } from '../src/core/cluster/metadata/delta.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../src/node/odradek-node.ts';
 import type { PartitionLog } from '../src/core/storage/log/partition-log.ts';
+import type { OdradekNode } from '../src/node/odradek-node.ts';
 import type { ClusterNode, SimCluster } from './cluster/sim-cluster.ts';
 import type { Coverage } from './coverage.ts';
 import type { Invariant } from './invariants/invariant.ts';

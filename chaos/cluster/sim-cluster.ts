@@ -7,10 +7,10 @@
 import '../../src/client/admin/operations.ts';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { RaftError } from '../../src/core/cluster/raft/errors.ts';
-import { OdradekNode } from '../../src/node/odradek-node.ts';
 import { DiskError } from '../../src/core/platform/ports.ts';
 import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../src/core/server/config/config-check.ts';
+import { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { DiskSnapshot } from '../sim/disk.ts';
 import type { SimNode } from '../sim/node.ts';
 import { SimObjectStore } from '../sim/object-store.ts';

@@ -8,10 +8,10 @@
 
 import * as fc from 'fast-check';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { DiskError, type Platform } from '../../src/core/platform/ports.ts';
 import { planJoin, planRecovery, type RecoveryPreview } from '../../src/core/server/quorum-recovery/plans.ts';
 import { readStoppedNode, type StoppedNode } from '../../src/core/server/quorum-recovery/stopped-node.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { type FaultContext, faultKind } from './fault.ts';
 import { hasIntactDisks } from './health.ts';

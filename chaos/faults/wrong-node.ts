@@ -7,8 +7,8 @@
  */
 
 import * as fc from 'fast-check';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { UNAUTHORIZED } from '../cluster/logins.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../invariants/violation.ts';

@@ -1,7 +1,7 @@
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { readInt32 } from '../../src/core/protocol/bytes/bytes.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../src/core/protocol/records/record-batch.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 

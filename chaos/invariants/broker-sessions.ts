@@ -1,10 +1,10 @@
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { Api } from '../../src/core/protocol/api.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import {
   BrokerHeartbeat,
   type BrokerHeartbeatRequest,
 } from '../../src/core/protocol/messages/broker-heartbeat.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
 import type { SimLogLine } from '../sim/timeline.ts';

@@ -1,7 +1,7 @@
 import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import type { GroupImage, MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { SyncGroupRequest } from '../../src/core/protocol/messages/sync-group.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

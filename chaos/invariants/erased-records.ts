@@ -1,12 +1,12 @@
 /** Checks that an erasure removes only finished jobs, removed dead letters and aborted records, and changes no other. */
 
 import type { MetadataImage, TopicImage } from '../../src/core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../src/queues/metadata/sections/share-state.ts';
-import { isFinished } from '../../src/queues/metadata/share-ranges.ts';
-import { parseRemovals } from '../../src/queues/protocol/removed-offsets.ts';
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../src/core/protocol/records/record-decoder.ts';
 import type { PartitionId } from '../../src/core/storage/replication/types.ts';
+import { sharePartitionOf } from '../../src/queues/metadata/sections/share-state.ts';
+import { isFinished } from '../../src/queues/metadata/share-ranges.ts';
+import { parseRemovals } from '../../src/queues/protocol/removed-offsets.ts';
 import { InvariantViolation } from './violation.ts';
 
 /** The first committed version of each batch of a partition, by base offset. */

@@ -1,10 +1,10 @@
 import { GROUP_LIMITS } from '../../src/core/cluster/coordinator/limits.ts';
 import type { GroupMemberImage, MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 import type { HeartbeatRequest } from '../../src/core/protocol/messages/heartbeat.ts';
 import type { OffsetCommitRequest } from '../../src/core/protocol/messages/offset-commit.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import { LOG_MESSAGE } from '../log-messages.ts';
 import type { SimLogLine } from '../sim/timeline.ts';

@@ -7,8 +7,8 @@ import {
   type TopicImage,
 } from '../../src/core/cluster/metadata/image.ts';
 import { encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
 import { InvariantViolation } from './violation.ts';

@@ -1,7 +1,7 @@
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { Partition } from '../../src/core/storage/replication/partition.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 
 /**

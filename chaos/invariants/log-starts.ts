@@ -1,13 +1,13 @@
 import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import type { MetadataImage, TopicImage } from '../../src/core/cluster/metadata/image.ts';
 import { gapsIn } from '../../src/core/cluster/metadata/lineage.ts';
-import { sharePartitionOf } from '../../src/queues/metadata/sections/share-state.ts';
 import { topicConfigOf } from '../../src/core/cluster/metadata/topic-config.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { readBatchHeader } from '../../src/core/protocol/records/record-batch.ts';
 import { pastGaps } from '../../src/core/protocol/recovery/offset-gaps.ts';
 import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { Partition } from '../../src/core/storage/replication/partition.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
+import { sharePartitionOf } from '../../src/queues/metadata/sections/share-state.ts';
 import { isJustified } from '../checker/deletion-rules.ts';
 import type { LogStart } from '../checker/history.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';

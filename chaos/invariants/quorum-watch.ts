@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { RequestOf } from '../../src/core/protocol/api.ts';
 import { AppendEntries } from '../../src/core/protocol/messages/append-entries.ts';
 import { Vote, type VoteRequest, type VoteResponse } from '../../src/core/protocol/messages/vote.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

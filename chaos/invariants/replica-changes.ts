@@ -1,7 +1,7 @@
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { Partition } from '../../src/core/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../src/core/storage/replication/partition-leader.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 
 /** The fields of a replica that the invariants depend on. */
 interface ReplicaState {

@@ -1,9 +1,9 @@
 import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
 import type { Partition } from '../../src/core/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../src/core/storage/replication/partition-leader.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Acknowledged } from './acknowledgements.ts';
 import { CommittedLog, DurableReader } from './committed-log.ts';

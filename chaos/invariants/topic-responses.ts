@@ -1,5 +1,4 @@
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { Api } from '../../src/core/protocol/api.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import {
@@ -8,6 +7,7 @@ import {
   type CreateTopicsResponse,
 } from '../../src/core/protocol/messages/create-topics.ts';
 import { DeleteTopics, type DeleteTopicsResponse } from '../../src/core/protocol/messages/delete-topics.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { ImageWatch } from './image-watch.ts';
 import type { Invariant } from './invariant.ts';

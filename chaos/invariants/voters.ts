@@ -1,6 +1,6 @@
 import type { Entry, Voter } from '../../src/core/cluster/raft/types.ts';
-import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { Vote, type VoteRequest, type VoteResponse } from '../../src/core/protocol/messages/vote.ts';
+import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

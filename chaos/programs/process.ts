@@ -1,7 +1,7 @@
 /** One process of a member, with its client. A member that is killed or closed returns as a new process. */
 
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { OdradekClient } from '../../src/client/index.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { LoopClock, RunningTime } from '../../src/core/client/running-time.ts';
 import { sleep } from '../../src/core/platform/time/retry.ts';
 import type { SimNode } from '../sim/node.ts';

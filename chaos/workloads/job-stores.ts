@@ -5,9 +5,9 @@
  */
 
 import { sleep } from '../../src/core/platform/time/retry.ts';
-import { JOB_STATES } from '../../src/queues/protocol/messages/list-jobs.ts';
-import { CLAIMABLE_STATES } from '../../src/queues/protocol/job-calls.ts';
 import type { StatusReplica } from '../../src/queues/jobs/store/status-replica.ts';
+import { CLAIMABLE_STATES } from '../../src/queues/protocol/job-calls.ts';
+import { JOB_STATES } from '../../src/queues/protocol/messages/list-jobs.ts';
 import { StoreClosedError } from '../../src/queues/trees/page-file.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { startCascades } from './cascades.ts';

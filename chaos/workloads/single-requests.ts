@@ -1,6 +1,6 @@
+import { KafkaError } from '../../src/client/index.ts';
 import { NodeDirectory } from '../../src/core/client/cluster/node-directory.ts';
 import { RpcLink } from '../../src/core/client/cluster/rpc-link.ts';
-import { KafkaError } from '../../src/client/index.ts';
 import type { Api } from '../../src/core/protocol/api.ts';
 import { ERROR_CODE, errorFor } from '../../src/core/protocol/errors/errors.ts';
 import type { ClientMachine } from './client-machine.ts';

@@ -1,7 +1,7 @@
-import { FEATURES } from '../../src/node/features.ts';
 import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/core/protocol/access/access.ts';
 import { apiActionOf } from '../../src/core/protocol/access/actions.ts';
 import { servedApis } from '../../src/core/server/feature.ts';
+import { FEATURES } from '../../src/node/features.ts';
 import { markdownTable } from './markdown.ts';
 
 const RESOURCES: Readonly<Record<Rule['on'], string>> = {

@@ -1,12 +1,12 @@
-import { FEATURES } from '../../src/node/features.ts';
 import { apiActionOf, CALL_ACTIONS } from '../../src/core/protocol/access/actions.ts';
-import { JOB_CALL_ACTIONS, JOB_COMMAND_ACTIONS } from '../../src/queues/protocol/job-actions.ts';
 import { administrativeRuleOf } from '../../src/core/server/apis/logging/administrative-changes.ts';
 import { AUDIT_EVENTS } from '../../src/core/server/apis/logging/audit.ts';
 import { auditorOf } from '../../src/core/server/apis/logging/audited.ts';
-import { JOB_APIS } from '../../src/queues/handlers/job-changes.ts';
 import { servedApis } from '../../src/core/server/feature.ts';
 import { OPERATIONS } from '../../src/http/operations.ts';
+import { FEATURES } from '../../src/node/features.ts';
+import { JOB_APIS } from '../../src/queues/access/job-changes.ts';
+import { JOB_CALL_ACTIONS, JOB_COMMAND_ACTIONS } from '../../src/queues/protocol/job-actions.ts';
 import { markdownTable } from './markdown.ts';
 
 const COUNTED = '`changed`; repeats are counted';

@@ -51,7 +51,7 @@ export function clientErrorTable(): string {
 const SRC = join(import.meta.dirname, '../../src');
 /** Files that mention error codes without returning them: client code, and the tables of all Kafka errors. */
 const NOT_SERVER_CODE =
-  /^(cli|client|mirror|streams|testing)\/|^protocol\/errors\/error-(table|advice)\.ts$|^transport\/kafka\/kafka-client\.ts$/;
+  /^(cli|(\w+\/)?client|streams|testing)\/|^core\/protocol\/errors\/error-(table|advice)\.ts$|^core\/transport\/kafka\/kafka-client\.ts$/;
 
 /** Collects the error codes that appear in server code. A node cannot return any other code. */
 function returnedCodes(): ReadonlySet<string> {

@@ -1,5 +1,5 @@
-import { allMetrics } from '../../src/node/metrics.ts';
 import type { Metric } from '../../src/core/platform/ports.ts';
+import { allMetrics } from '../../src/node/metrics.ts';
 import { markdownTable } from './markdown.ts';
 
 /** Lists the given metrics, by default all metrics of a node. */

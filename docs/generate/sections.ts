@@ -1,4 +1,3 @@
-import { MIRROR_METRICS } from '../../src/mirrors/runner/metrics.ts';
 import { fileKeys } from '../../src/connectors/sinks/files/settings.ts';
 import { kinds } from '../../src/connectors/sinks/kinds.ts';
 import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';
@@ -6,6 +5,7 @@ import { commonKeys, type KindKeys } from '../../src/connectors/sinks/settings.t
 import { SOURCE_ADVICE } from '../../src/connectors/sources/errors.ts';
 import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../src/connectors/sources/settings.ts';
+import { MIRROR_METRICS } from '../../src/mirrors/runner/metrics.ts';
 import { accessTable } from './access-table.ts';
 import { actionTable, auditLimitTable } from './audit-tables.ts';
 import { brokerConfigTable } from './broker-config-table.ts';

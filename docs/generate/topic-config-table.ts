@@ -1,7 +1,10 @@
 import { GROUP_CONFIGS } from '../../src/core/cluster/metadata/group-config.ts';
 import { NO_EFFECT_CONFIGS } from '../../src/core/cluster/metadata/no-effect-configs.ts';
 import { TOPIC_CONFIGS } from '../../src/core/cluster/metadata/topic-config.ts';
-import { LONG_MAX, type TopicConfigDefinition } from '../../src/core/cluster/metadata/topic-config-definition.ts';
+import {
+  LONG_MAX,
+  type TopicConfigDefinition,
+} from '../../src/core/cluster/metadata/topic-config-definition.ts';
 import { markdownTable } from './markdown.ts';
 
 /** The configs of a topic, under Kafka's names. */

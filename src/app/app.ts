@@ -1,11 +1,11 @@
 /** The builder of a declaration. It loads streams and connectors only when they are needed. */
 
-import type { Declared, Json, Named, NameOf } from '../core/client/declared.ts';
 import type { Odradek } from '../client/node.ts';
-import { bounded, type CallOptions } from '../core/client/waiting.ts';
 import type { OutboxTransaction } from '../connectors/outbox/index.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { Declared, Json, Named, NameOf } from '../core/client/declared.ts';
+import { bounded, type CallOptions } from '../core/client/waiting.ts';
 import { nodeClock } from '../core/platform/time/clock.ts';
 import { nodeTimers } from '../core/platform/time/timers.ts';
 import type * as operators from '../streams/dsl/index.ts';

@@ -1,8 +1,8 @@
 /** Derives the outbox, and the configs of the source and the sinks, from a declaration. */
 
-import { string } from '../core/client/serde.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import { string } from '../core/client/serde.ts';
 import { environment } from '../core/platform/process/environment.ts';
 import { crc32cJs } from '../core/protocol/bytes/crc32c.ts';
 import { CAPTURE, type Declaration, isKeyed, picked, type Step, stepsOf, storesOf } from './declaration.ts';

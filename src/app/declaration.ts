@@ -11,10 +11,10 @@ import {
   rule,
   shown,
 } from '../core/client/option-rules.ts';
+import { didYouMean } from '../core/platform/text/nearest.ts';
 import { checkQueueName, queueTopicNames } from '../queues/client/names.ts';
 import { SETTINGS, WORKER } from '../queues/client/options.ts';
 import type { Job } from '../queues/client/types.ts';
-import { didYouMean } from '../core/platform/text/nearest.ts';
 import { AppError } from './errors.ts';
 import type * as O from './options.ts';
 import { declaredName, prefixedOptions } from './prefix.ts';

@@ -1,15 +1,15 @@
 /** Binds the client's objects and the outbox to the names and schemas of a declaration. */
 
+import { bytes, ClientError, Odradek, type Producer, string } from '../client/node.ts';
+import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import type { Declared } from '../core/client/declared.ts';
 import { clientOptionsOf } from '../core/client/environment.ts';
-import { bytes, ClientError, Odradek, type Producer, string } from '../client/node.ts';
 import { shown } from '../core/client/option-rules.ts';
-import type { DeclaredQueues, Guard } from '../queues/client/guard.ts';
 import type { TextOrBytes } from '../core/client/serde.ts';
-import { type OutboxTransaction, outbox, type TransactionOutbox } from '../connectors/outbox/index.ts';
 import { asError } from '../core/platform/as-error.ts';
 import { environment } from '../core/platform/process/environment.ts';
 import { environmentToken } from '../core/platform/process/token.ts';
+import type { DeclaredQueues, Guard } from '../queues/client/guard.ts';
 import { rowSchemaOf } from './captured-rows.ts';
 import { outboxModelOf } from './connector-configs.ts';
 import { type Declaration, isKeyed, picked, type Step, stepsOf } from './declaration.ts';

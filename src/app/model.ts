@@ -1,8 +1,8 @@
 /** A declaration as plain data, without functions or secrets. `apply` plans from it. */
 
+import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { ScheduleOptions } from '../queues/client/adding/add-types.ts';
 import type { JobPriority, QueueSettings } from '../queues/client/types.ts';
-import type { SinkConfig } from '../connectors/sinks/config.ts';
 
 /** What end users may read: their `own` keys or job ids, `all`, or those that match patterns such as `{team}/*`. */
 export type EndUsers = 'own' | 'all' | readonly string[];

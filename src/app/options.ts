@@ -1,9 +1,9 @@
 /** The options of a declaration and of its steps. */
 
 import type { OdradekOptions } from '../client/node.ts';
-import type { QueueSettings, WorkerEvents, WorkerOptions } from '../queues/client/types.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { QueueSettings, WorkerEvents, WorkerOptions } from '../queues/client/types.ts';
 import type { StreamsOptions } from '../streams/runtime/options.ts';
 import type { EndUsers, ResourceModel, ScheduleTiming } from './model.ts';
 import type { Schema } from './schema.ts';

@@ -1,9 +1,9 @@
 /** Keeps the handles of `connect` from changing a topic or a queue that another application has applied. */
 
 import { type Odradek, string } from '../client/node.ts';
-import type { Guard } from '../queues/client/guard.ts';
 import { bounded } from '../core/client/waiting.ts';
 import { asError } from '../core/platform/as-error.ts';
+import type { Guard } from '../queues/client/guard.ts';
 import type { Mark } from './apply/mark.ts';
 import { type Declaration, isExternal, stepsOf } from './declaration.ts';
 import { AppError } from './errors.ts';

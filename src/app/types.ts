@@ -1,7 +1,5 @@
 /** The types of the handles, and of a running application. */
 
-import type { Consumer } from '../core/client/consumer/consumer.ts';
-import type { Declared, Json, Named, NameOf, OfKind } from '../core/client/declared.ts';
 import type {
   ConsumerOptions,
   CurrentRecord,
@@ -15,15 +13,17 @@ import type {
   Table,
   TableOptions,
 } from '../client/node.ts';
-import type { Transaction } from '../core/client/producer/transactional-producer.ts';
-import type { JobOptions } from '../queues/client/adding/add-types.ts';
-import type { Queue } from '../queues/client/queue.ts';
-import type { Job, JobPriority, WorkerJobContext } from '../queues/client/types.ts';
-import type { CallOptions } from '../core/client/waiting.ts';
 import type { OutboxRecord, OutboxTransaction } from '../connectors/outbox/index.ts';
 import type { SinkConfig } from '../connectors/sinks/config.ts';
 import type { SourceConfig } from '../connectors/sources/config.ts';
+import type { Consumer } from '../core/client/consumer/consumer.ts';
+import type { Declared, Json, Named, NameOf, OfKind } from '../core/client/declared.ts';
+import type { Transaction } from '../core/client/producer/transactional-producer.ts';
+import type { CallOptions } from '../core/client/waiting.ts';
 import type { Meter } from '../core/platform/ports.ts';
+import type { JobOptions } from '../queues/client/adding/add-types.ts';
+import type { Queue } from '../queues/client/queue.ts';
+import type { Job, JobPriority, WorkerJobContext } from '../queues/client/types.ts';
 import type { Stream, Table as StreamTable } from '../streams/dsl/api.ts';
 import type { AppModel } from './model.ts';
 import type { ConnectOptions } from './options.ts';

@@ -1,6 +1,9 @@
 /** What backups and restores add to a node. `metadata.ts` has what they add to the cluster metadata. */
 
+import type { Feature } from '../core/server/feature.ts';
+import { RESTORE_CONTROLLER } from './controller/deciders.ts';
 import { BackupCoordinator } from './coordinator/coordinator.ts';
+import { cutSourcesOf } from './coordinator/cut-sources.ts';
 import {
   beginBackup,
   describeBackups,
@@ -11,10 +14,7 @@ import {
   renewBackup,
 } from './handlers/backups.ts';
 import * as restoreApis from './handlers/restore.ts';
-import type { Feature } from '../core/server/feature.ts';
 import { backupHolds } from './holds.ts';
-import { cutSourcesOf } from './coordinator/cut-sources.ts';
-import { RESTORE_CONTROLLER } from './controller/deciders.ts';
 
 export const BACKUPS: Feature = {
   apis: [

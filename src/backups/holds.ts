@@ -3,16 +3,16 @@
 import { erasingConfigOf } from '../core/cluster/metadata/erasing-config.ts';
 import { isHeld } from '../core/cluster/metadata/frozen-changes.ts';
 import type { MetadataImage } from '../core/cluster/metadata/image.ts';
-import { queueOf } from '../queues/metadata/queue-topics.ts';
-import { BACKUP_MARGIN_MS, nextBackupStartMs } from './metadata/sections/backups.ts';
 import { isStateTopic } from '../core/cluster/metadata/state-topics.ts';
 import type { ErasureSchedule } from '../core/platform/erasure.ts';
 import { boundedLogger } from '../core/platform/logging/bounded-logger.ts';
 import type { Platform } from '../core/platform/ports.ts';
 import { FEATURE_LEVEL } from '../core/protocol/feature-levels.ts';
-import { DescribeBackups } from './protocol/messages/backups.ts';
-import type { ControllerLink } from '../core/server/peers/controller-link.ts';
 import type { LogHolds } from '../core/server/partitions/logs.ts';
+import type { ControllerLink } from '../core/server/peers/controller-link.ts';
+import { queueOf } from '../queues/metadata/queue-topics.ts';
+import { BACKUP_MARGIN_MS, nextBackupStartMs } from './metadata/sections/backups.ts';
+import { DescribeBackups } from './protocol/messages/backups.ts';
 
 /** Makes retention and compaction skip the topics that a backup holds. */
 export function backupHolds(

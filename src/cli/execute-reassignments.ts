@@ -1,9 +1,9 @@
 /** Prints a reassignment plan, or executes it and waits for it to complete. */
 
+import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { fetchBrokerLogs } from '../core/client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../core/client/admin/health/partition-health.ts';
 import type { OngoingReassignment } from '../core/client/admin/types.ts';
-import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../core/client/topic-partition.ts';
 import { nodeClock } from '../core/platform/time/clock.ts';
 import { sleep } from '../core/platform/time/retry.ts';

@@ -1,13 +1,13 @@
 /** The main program of a node. `odradek start` loads it through `start-node.ts`. */
 
 import { resolve } from 'node:path';
-import type { OdradekNode } from '../node/odradek-node.ts';
 import { EDITION } from '../core/platform/editions.ts';
 import { DiskError } from '../core/platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../core/platform/process/crash.ts';
 import { limitYoungGeneration } from '../core/platform/process/v8-flags.ts';
 import { sleep } from '../core/platform/time/retry.ts';
 import type { NodeConfig } from '../core/server/config/config.ts';
+import type { OdradekNode } from '../node/odradek-node.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { EDITION_ENV } from './options.ts';
 import { run } from './run.ts';

@@ -1,7 +1,7 @@
 /** Lets a command line name the queues of BullMQ, whose mapped names can look like options: `{mail}` is `--7Bmail--7D`. */
 
-import { displayQueueName } from '../queues/client/bullmq/bullmq-names.ts';
 import { shellWord } from '../core/platform/text/shell-word.ts';
+import { displayQueueName } from '../queues/client/bullmq/bullmq-names.ts';
 
 /** Matches a name that starts with an escape or is in base64url. No option does. */
 const MAPPED = /^--([0-9A-F]{2}|x[\w-]{40})[\w.-]*$/;

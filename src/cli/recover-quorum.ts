@@ -3,7 +3,6 @@
 import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { parseQuorumId } from '../core/cluster/raft/quorum-id.ts';
-import { EMPTY_IMAGE } from '../node/metadata.ts';
 import { nodeRandom } from '../core/platform/crypto/random.ts';
 import { lockDirectory } from '../core/platform/disk/directory-lock.ts';
 import { createLogger, prettyStream } from '../core/platform/logging/logger.ts';
@@ -24,6 +23,7 @@ import {
   readStoppedNode,
   type StoppedNode,
 } from '../core/server/quorum-recovery/stopped-node.ts';
+import { EMPTY_IMAGE } from '../node/metadata.ts';
 import { probePort } from './cluster/readiness.ts';
 import { dataDirOf } from './dump/run-dump.ts';
 import { type Cell, note, say, sayJson, table } from './output.ts';

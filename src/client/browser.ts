@@ -1,11 +1,17 @@
 /** The client for browsers, in pages and workers: `OdradekClient` with the browser's WebSocket and timers. */
 
-import { browserClock, browserRandom, browserTimers, onOnline, onPageState } from '../core/platform/browser.ts';
+import type { Checked, OdradekOptions } from '../core/client/options.ts';
+import {
+  browserClock,
+  browserRandom,
+  browserTimers,
+  onOnline,
+  onPageState,
+} from '../core/platform/browser.ts';
 import type { EditionOption } from '../core/platform/editions.ts';
 import { javascriptCodecs } from '../core/protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../core/transport/websocket/web-socket-dialer.ts';
 import { OdradekClient } from './index.ts';
-import type { Checked, OdradekOptions } from '../core/client/options.ts';
 
 export * from './index.ts';
 

@@ -10,36 +10,27 @@
  * requests through `cluster/cluster.ts`.
  */
 
-import type { WithoutSerde } from '../core/platform/editions.ts';
-import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from '../core/client/admin/types.ts';
 import { ClientContext, type ClientPorts } from '../core/client/client-context.ts';
 import type { ConsumerRecord, Deserializers } from '../core/client/consumer/options.ts';
 import { ADMIN_RULES, CoreClient } from '../core/client/core-client.ts';
 import { closedError } from '../core/client/errors.ts';
 import { addKafkaJsStubs } from '../core/client/kafkajs-hints.ts';
+import type { ClientOptions } from '../core/client/options.ts';
+import type { Deserializer, TextOrBytes } from '../core/client/serde.ts';
+import type { WithoutSerde } from '../core/platform/editions.ts';
 import { LiveConnection } from '../live/client/connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from '../live/client/lookups.ts';
 import type { DefaultValue, SubscribeOptions, TableOptions } from '../live/client/options.ts';
 import { Subscription } from '../live/client/subscription.ts';
 import { Table } from '../live/client/table.ts';
-import type { ClientOptions } from '../core/client/options.ts';
 import { Queue } from '../queues/client/queue.ts';
-import type { QueueOptions } from '../queues/client/types.ts';
-import type { Deserializer, TextOrBytes } from '../core/client/serde.ts';
 import { SHARE_CONSUMER_RULES, ShareConsumer } from '../queues/client/share/share-consumer.ts';
 import type { ShareConsumerOptions } from '../queues/client/share/types.ts';
+import type { QueueOptions } from '../queues/client/types.ts';
+import { Admin } from './admin/admin.ts';
 
-export { type ErrorName, KafkaError } from '../core/protocol/errors/errors.ts';
-export type { RecordHeader } from '../core/protocol/records/record-batch-builder.ts';
-export { BatchLimitError } from '../core/protocol/records/record-decoder.ts';
-export type * from '../core/protocol/scaling/types.ts';
-export { Admin } from './admin/admin.ts';
 export type * from '../core/client/admin/operation-types.ts';
-export type { DrainedJobs, DrainOptions, FoundJob } from '../queues/client/admin/job-control-types.ts';
-export type * from '../queues/client/admin/job-types.ts';
-export type { ListQueueKeysOptions, QueueKey, QueueKeys } from '../queues/client/admin/keys.ts';
-export type * from '../queues/client/admin/types.ts';
 export type * from '../core/client/admin/types.ts';
 export type { ClientPorts } from '../core/client/client-context.ts';
 export type { ClientEvents, ClientStatus } from '../core/client/client-events.ts';
@@ -72,19 +63,12 @@ export {
 } from '../core/client/errors.ts';
 export type { JsonOptions } from '../core/client/json-options.ts';
 export type { KeyFilterOptions } from '../core/client/key-filter.ts';
-export type { CurrentRecord, LookupOptions } from '../live/client/lookups.ts';
 export type {
-  LiveError,
-  LiveStatus,
-  ReadOptions,
-  SubscribeOptions,
-  SubscriptionPosition,
-  SubscriptionStart,
-  TableOptions,
-} from '../live/client/options.ts';
-export { Subscription, type SubscriptionEvents } from '../live/client/subscription.ts';
-export { Table, type TableEvents } from '../live/client/table.ts';
-export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from '../core/client/metrics.ts';
+  ClientMetrics,
+  ConsumerMetrics,
+  Distribution,
+  ProducerMetrics,
+} from '../core/client/metrics.ts';
 export type {
   ClientOptions,
   OdradekOptions,
@@ -103,14 +87,6 @@ export {
   type Transaction,
   TransactionalProducer,
 } from '../core/client/producer/transactional-producer.ts';
-export * from '../queues/client/adding/add-types.ts';
-export { type DeadJob, DeadLetters } from '../queues/client/dead-letters/dead-letters.ts';
-export { Queue } from '../queues/client/queue.ts';
-export type * from '../queues/client/tracking/flow-types.ts';
-export type * from '../queues/client/tracking/job-record-types.ts';
-export type * from '../queues/client/tracking/job-status.ts';
-export type * from '../queues/client/types.ts';
-export { Worker } from '../queues/client/workers/worker.ts';
 export {
   bytes,
   type Deserializer,
@@ -122,11 +98,40 @@ export {
   type TextOrBytes,
   text,
 } from '../core/client/serde.ts';
-export { ShareConsumer } from '../queues/client/share/share-consumer.ts';
-export type * from '../queues/client/share/types.ts';
 export type { TracedRecord, Tracing } from '../core/client/tracing.ts';
 export type { Abortable, CallOptions } from '../core/client/waiting.ts';
 export type { WriteTimeout } from '../core/client/write-deadline.ts';
+export { type ErrorName, KafkaError } from '../core/protocol/errors/errors.ts';
+export type { RecordHeader } from '../core/protocol/records/record-batch-builder.ts';
+export { BatchLimitError } from '../core/protocol/records/record-decoder.ts';
+export type * from '../core/protocol/scaling/types.ts';
+export type { CurrentRecord, LookupOptions } from '../live/client/lookups.ts';
+export type {
+  LiveError,
+  LiveStatus,
+  ReadOptions,
+  SubscribeOptions,
+  SubscriptionPosition,
+  SubscriptionStart,
+  TableOptions,
+} from '../live/client/options.ts';
+export { Subscription, type SubscriptionEvents } from '../live/client/subscription.ts';
+export { Table, type TableEvents } from '../live/client/table.ts';
+export * from '../queues/client/adding/add-types.ts';
+export type { DrainedJobs, DrainOptions, FoundJob } from '../queues/client/admin/job-control-types.ts';
+export type * from '../queues/client/admin/job-types.ts';
+export type { ListQueueKeysOptions, QueueKey, QueueKeys } from '../queues/client/admin/keys.ts';
+export type * from '../queues/client/admin/types.ts';
+export { type DeadJob, DeadLetters } from '../queues/client/dead-letters/dead-letters.ts';
+export { Queue } from '../queues/client/queue.ts';
+export { ShareConsumer } from '../queues/client/share/share-consumer.ts';
+export type * from '../queues/client/share/types.ts';
+export type * from '../queues/client/tracking/flow-types.ts';
+export type * from '../queues/client/tracking/job-record-types.ts';
+export type * from '../queues/client/tracking/job-status.ts';
+export type * from '../queues/client/types.ts';
+export { Worker } from '../queues/client/workers/worker.ts';
+export { Admin } from './admin/admin.ts';
 
 /** Every queue object has its own producers, so opening one per job is a leak. */
 const QUEUE_OBJECTS_WARNING = 100;

@@ -1,13 +1,13 @@
 /** The client for Node.js: `OdradekClient` with the WebSockets, clock, timers and codecs of Node.js. */
 
-import type { EditionOption } from '../core/platform/editions.ts';
 import { type OdradekOptions, onNode } from '../core/client/core-node.ts';
-import { type ClientPorts, OdradekClient } from './index.ts';
 import type { Checked } from '../core/client/options.ts';
+import type { EditionOption } from '../core/platform/editions.ts';
+import { type ClientPorts, OdradekClient } from './index.ts';
 
 export type { OdradekOptions } from '../core/client/core-node.ts';
-export * from './index.ts';
 export type { TlsOptions } from '../core/client/tls.ts';
+export * from './index.ts';
 
 /**
  * The entry point of the client. It creates producers, consumers and admin clients, which share its

@@ -1,5 +1,9 @@
 /** The client for Cloudflare Workers, where a connection can be used only by the request that opened it. */
 
+import type { ClientEvents, ClientStatus } from '../core/client/client-events.ts';
+import type { CloseOptions } from '../core/client/close-limit.ts';
+import { ClientError } from '../core/client/errors.ts';
+import type { Checked, OdradekOptions } from '../core/client/options.ts';
 import { browserClock, browserRandom } from '../core/platform/browser.ts';
 import type { EditionOption } from '../core/platform/editions.ts';
 import { zstdOfZlib } from '../core/platform/native-codecs.ts';
@@ -8,11 +12,7 @@ import { currentRequest, workerdTimers } from '../core/platform/workerd.ts';
 import { COMPRESSION, type CodecLoader } from '../core/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../core/protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../core/transport/websocket/web-socket-dialer.ts';
-import type { ClientEvents, ClientStatus } from '../core/client/client-events.ts';
-import type { CloseOptions } from '../core/client/close-limit.ts';
-import { ClientError } from '../core/client/errors.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
-import type { Checked, OdradekOptions } from '../core/client/options.ts';
 
 export * from './index.ts';
 

@@ -1,9 +1,9 @@
 /** The periodically polled cluster state that several console pages share. */
 import { signal } from '@preact/signals';
+import type { TopicDescription } from '../client/index.ts';
 import { fetchBrokerLogs, fetchReassignments } from '../core/client/admin/health/cluster-health.ts';
 import type { ReassignmentsByPartition } from '../core/client/admin/health/partition-health.ts';
 import { fetchMinIsrs } from '../core/client/admin/min-isrs.ts';
-import type { TopicDescription } from '../client/index.ts';
 import { hasReplicaOutOfSync, movesShownBy } from './cluster/partition-states.ts';
 import { Feed, pollIntervalFor } from './feed.ts';
 import { admin, theClient } from './session.ts';

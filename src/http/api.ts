@@ -8,8 +8,8 @@ import { isFatal } from '../core/platform/isolation.ts';
 import { boundedLogger } from '../core/platform/logging/bounded-logger.ts';
 import type { HttpRequest, HttpResponse, Logger } from '../core/platform/ports.ts';
 import { ANONYMOUS } from '../core/security/principal.ts';
-import { matchRoute } from '../core/transport/http/http-router.ts';
 import { loggable } from '../core/server/apis/logging/loggable.ts';
+import { matchRoute } from '../core/transport/http/http-router.ts';
 import {
   authenticate,
   checkSession,

@@ -2,7 +2,6 @@
 
 import type { HttpRequest } from '../core/platform/ports.ts';
 import { ANONYMOUS } from '../core/security/principal.ts';
-import { excerpt } from '../values/json.ts';
 import type { HttpSession } from '../core/server/apis/auth/http-access.ts';
 import {
   BASIC_CHALLENGE,
@@ -11,6 +10,7 @@ import {
   UNAUTHORIZED_BODY,
 } from '../core/server/apis/auth/http-access.ts';
 import { ISOLATED } from '../core/server/apis/auth/sessions.ts';
+import { excerpt } from '../values/json.ts';
 import { badRequest, HttpError, unavailable } from './errors.ts';
 import type { Call, HttpApiHost } from './host.ts';
 import type { Query } from './query.ts';

@@ -3,10 +3,10 @@
 import { ClientError } from '../core/client/errors.ts';
 import { registerTwin } from '../core/platform/process/twin-classes.ts';
 import { type ErrorName, KafkaError } from '../core/protocol/errors/errors.ts';
-import { SchemaRegistryError } from '../schemas/serdes/registry-client.ts';
 import { RpcError } from '../core/transport/rpc/rpc-error.ts';
-import { ValueError } from '../values/errors.ts';
 import { LostPosition } from '../mirrors/handlers/continued-positions.ts';
+import { SchemaRegistryError } from '../schemas/serdes/registry-client.ts';
+import { ValueError } from '../values/errors.ts';
 
 export class HttpError extends Error {
   override readonly name = 'HttpError';

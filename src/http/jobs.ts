@@ -1,5 +1,8 @@
 /** Adds jobs to a queue, as the records that `queue.add` would write. */
 
+import type { TopicImage } from '../core/cluster/metadata/image.ts';
+import type { HttpResponse } from '../core/platform/ports.ts';
+import { uuidFrom } from '../core/protocol/bytes/uuid.ts';
 import type { JobOptions } from '../queues/client/adding/add-types.ts';
 import {
   checkHeaders,
@@ -15,10 +18,7 @@ import {
 } from '../queues/client/names.ts';
 import { ForeignTopicError } from '../queues/client/ownership.ts';
 import type { JobPriority } from '../queues/client/types.ts';
-import type { TopicImage } from '../core/cluster/metadata/image.ts';
 import { queueOf } from '../queues/metadata/queue-topics.ts';
-import type { HttpResponse } from '../core/platform/ports.ts';
-import { uuidFrom } from '../core/protocol/bytes/uuid.ts';
 import { DELAY_HEADER, DELAY_MS_MAX, positionalJobId } from '../queues/protocol/delay-headers.ts';
 import { conform } from '../values/conform.ts';
 import type { Value } from '../values/value.ts';

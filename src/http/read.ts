@@ -1,9 +1,9 @@
 /** The operations that read a topic: a range and a long poll. It also opens the readers of event streams. */
 
-import { awaitedTopic } from '../queues/metadata/queue-topics.ts';
 import type { HttpResponse } from '../core/platform/ports.ts';
 import { ZERO_UUID } from '../core/protocol/bytes/uuid.ts';
 import { FROM } from '../core/protocol/messages/subscribe.ts';
+import { awaitedTopic } from '../queues/metadata/queue-topics.ts';
 import { excerpt } from '../values/json.ts';
 import { checkSession } from './authentication.ts';
 import { JSON_TYPE } from './body.ts';

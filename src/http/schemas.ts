@@ -2,14 +2,10 @@
 
 import { asError } from '../core/platform/as-error.ts';
 import { LruMap } from '../core/platform/lru-map.ts';
-import {
-  SchemaRegistry,
-  SchemaRegistryError,
-  type SchemaText,
-} from '../schemas/serdes/registry-client.ts';
+import type { RequestContext } from '../core/server/apis/request-context.ts';
+import { SchemaRegistry, SchemaRegistryError, type SchemaText } from '../schemas/serdes/registry-client.ts';
 import type { SubjectEncoder, TypedSchemas } from '../schemas/serdes/typed.ts';
 import type { SchemaId } from '../schemas/serdes/wire-format.ts';
-import type { RequestContext } from '../core/server/apis/request-context.ts';
 import { HttpError } from './errors.ts';
 import type { Call, HttpApiHost } from './host.ts';
 import { denial } from './topics.ts';

@@ -1,7 +1,6 @@
 /** Authorizes access to topics, and finds or creates them. */
 
 import type { TopicImage } from '../core/cluster/metadata/image.ts';
-import { awaitedTopic } from '../queues/metadata/queue-topics.ts';
 import { movedReason, redirectOf } from '../core/cluster/metadata/sections/freezes.ts';
 import type { Denial } from '../core/protocol/access/denials.ts';
 import { ZERO_UUID } from '../core/protocol/bytes/uuid.ts';
@@ -10,9 +9,10 @@ import { CreateTopics } from '../core/protocol/messages/create-topics.ts';
 import { Metadata } from '../core/protocol/messages/metadata.ts';
 import { isInternalName } from '../core/protocol/topics/internal-topics.ts';
 import { hasKeys, type KeyScope, scopeAdvice } from '../core/security/key-scope.ts';
-import { excerpt } from '../values/json.ts';
 import { hasPartition } from '../core/server/apis/metadata-catch-up.ts';
 import type { RequestContext } from '../core/server/apis/request-context.ts';
+import { awaitedTopic } from '../queues/metadata/queue-topics.ts';
+import { excerpt } from '../values/json.ts';
 import { HttpError, unavailable } from './errors.ts';
 import type { Call, HttpApiHost } from './host.ts';
 

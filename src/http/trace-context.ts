@@ -1,7 +1,7 @@
 /** Copies the W3C Trace Context of a request into its records, so that their consumers continue the caller's trace. */
 
-import { DELAY_HEADER } from '../queues/protocol/delay-headers.ts';
 import type { RecordHeader } from '../core/protocol/records/record-batch-builder.ts';
+import { DELAY_HEADER } from '../queues/protocol/delay-headers.ts';
 import type { NewRecord } from './batches.ts';
 import type { Call } from './host.ts';
 

@@ -1,11 +1,11 @@
 /** What live data adds to a node: push subscriptions and key lookups. */
 
 import { isOutOfTouch } from '../core/cluster/metadata/sections/brokers.ts';
+import type { Attached, Feature, NodeParts } from '../core/server/feature.ts';
+import { KeyLookups } from './handlers/key-lookups.ts';
 import { lookupKeys } from './handlers/lookup-keys.ts';
 import * as subscriptionApis from './handlers/subscribe.ts';
-import { KeyLookups } from './handlers/key-lookups.ts';
 import { Subscribers } from './handlers/subscribers.ts';
-import type { Attached, Feature, NodeParts } from '../core/server/feature.ts';
 import { EndUserStatuses } from './subscriptions/end-user-statuses.ts';
 import { SubscriptionService } from './subscriptions/service.ts';
 

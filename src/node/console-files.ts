@@ -1,8 +1,8 @@
 import type { MetadataImage } from '../core/cluster/metadata/image.ts';
 import { pointsTo } from '../core/platform/text/address.ts';
+import { NODE_LISTENER } from '../core/server/config/listener-config.ts';
 import type { HttpCall, HttpRoute } from '../core/transport/http/http-router.ts';
 import { StaticFiles } from '../core/transport/http/static-files.ts';
-import { NODE_LISTENER } from '../core/server/config/listener-config.ts';
 
 /**
  * The console's Content Security Policy: the page runs only its own scripts, connects only to its origin and

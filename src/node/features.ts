@@ -1,11 +1,11 @@
 import { BACKUPS } from '../backups/feature.ts';
+import type { Feature } from '../core/server/feature.ts';
 import { HTTP_API } from '../http/feature.ts';
 import { LIVE_DATA } from '../live/feature.ts';
 import { MIRRORS } from '../mirrors/feature.ts';
 import { QUEUES } from '../queues/feature.ts';
 import { SCHEMA_VALIDATION } from '../schemas/feature.ts';
 import { consoleLoginRoutes } from './console-login/routes.ts';
-import type { Feature } from '../core/server/feature.ts';
 
 const CONSOLE_LOGIN: Feature = {
   attach({ config, context, http }) {

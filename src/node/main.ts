@@ -1,7 +1,7 @@
 import { packageRoot } from '../core/platform/process/package.ts';
 import type { NodeConfig } from '../core/server/config/config.ts';
-import { consoleRoutes } from './console-files.ts';
 import { realPlatform } from '../core/server/real-platform.ts';
+import { consoleRoutes } from './console-files.ts';
 import { OdradekNode } from './odradek-node.ts';
 
 /**

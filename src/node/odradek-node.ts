@@ -1,12 +1,12 @@
 import type { Platform } from '../core/platform/ports.ts';
-import type { JobTracker } from '../queues/jobs/tracker.ts';
-import type { Scheduler } from '../queues/scheduler/scheduler.ts';
-import type { ShareService } from '../queues/share/service.ts';
-import type { Subscribers } from '../live/handlers/subscribers.ts';
-import type { SchemaValidator } from '../schemas/validation/schema-validator.ts';
 import type { NodeConfig } from '../core/server/config/config.ts';
 import type { NodePlatform } from '../core/server/core-node.ts';
 import { CoreNode } from '../core/server/core-node.ts';
+import type { Subscribers } from '../live/handlers/subscribers.ts';
+import type { JobTracker } from '../queues/jobs/tracker.ts';
+import type { Scheduler } from '../queues/scheduler/scheduler.ts';
+import type { ShareService } from '../queues/share/service.ts';
+import type { SchemaValidator } from '../schemas/validation/schema-validator.ts';
 import { FEATURES } from './features.ts';
 import { EMPTY_IMAGE } from './metadata.ts';
 

@@ -1,15 +1,15 @@
 /** What queues add to a node. `metadata.ts` has what they add to the cluster metadata. */
 
-import { PriorityPlacement } from './controller/priority-placement.ts';
-import type { ShareCoordinator } from './coordinator/coordinator.ts';
 import type { SendToNode } from '../core/cluster/metadata/leader-client.ts';
 import type { Logger } from '../core/platform/ports.ts';
 import type { Feature } from '../core/server/feature.ts';
-import { createQueues } from './services.ts';
+import { PriorityPlacement } from './controller/priority-placement.ts';
+import type { ShareCoordinator } from './coordinator/coordinator.ts';
 import { QUEUE_APIS } from './handlers/apis.ts';
-import type { JobTracker } from './jobs/tracker.ts';
 import { QUEUE_STEPS } from './handlers/produce-steps.ts';
+import type { JobTracker } from './jobs/tracker.ts';
 import type { Scheduler } from './scheduler/scheduler.ts';
+import { createQueues } from './services.ts';
 import type { DeadLetterIndexes } from './share/dead-letter-index.ts';
 import type { ShareService } from './share/service.ts';
 

@@ -6,10 +6,10 @@
 
 import { limitsRetention, type TopicPolicy } from '../core/cluster/controller/topics/topic-policy.ts';
 import type { MetadataImage, TopicImage } from '../core/cluster/metadata/image.ts';
-import { awaitsAdoptionWithJobs, isQueue, queueOf } from './metadata/queue-topics.ts';
 import { topicConfigOf } from '../core/cluster/metadata/topic-config.ts';
-import { finishedOffset } from './share/retention.ts';
 import type { PartitionLog } from '../core/storage/log/partition-log.ts';
+import { awaitsAdoptionWithJobs, isQueue, queueOf } from './metadata/queue-topics.ts';
+import { finishedOffset } from './share/retention.ts';
 
 /** Returns the offset from which retention must keep a log's records as jobs, if there is one. */
 export function unfinishedJobsOffset(

@@ -1,14 +1,18 @@
 /** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
-import { ShareCoordinator } from './coordinator/coordinator.ts';
 import { boundedLogger } from '../core/platform/logging/bounded-logger.ts';
 import { silentMeter } from '../core/platform/metrics/silent-meter.ts';
 import { ListOffsets } from '../core/protocol/messages/list-offsets.ts';
 import { Metadata } from '../core/protocol/messages/metadata.ts';
-import { DiscardShareRecords } from './protocol/messages/share-records.ts';
-import { WriteShareState } from './protocol/messages/write-share-state.ts';
+import type { Attached, NodeParts } from '../core/server/feature.ts';
+import type { NodeService } from '../core/server/node-service.ts';
+import { ShareCoordinator } from './coordinator/coordinator.ts';
+import { CopyEraser } from './copies/copy-eraser.ts';
+import { unfinishedJobsOffset } from './job-holds.ts';
 import { checkAdd } from './jobs/command-checks.ts';
 import { JobTracker } from './jobs/tracker.ts';
+import { DiscardShareRecords } from './protocol/messages/share-records.ts';
+import { WriteShareState } from './protocol/messages/write-share-state.ts';
 import { Scheduler } from './scheduler/scheduler.ts';
 import { DeadLetterIndexes } from './share/dead-letter-index.ts';
 import { FormerLeaders } from './share/former-leaders.ts';
@@ -16,10 +20,6 @@ import { ShareMover } from './share/mover.ts';
 import { ShareRetention } from './share/retention.ts';
 import { ShareService } from './share/service.ts';
 import { StateWriter } from './share/state-writer.ts';
-import { CopyEraser } from './copies/copy-eraser.ts';
-import type { Attached, NodeParts } from '../core/server/feature.ts';
-import type { NodeService } from '../core/server/node-service.ts';
-import { unfinishedJobsOffset } from './job-holds.ts';
 
 const PEER_TIMEOUT_MS = 3000;
 

@@ -3,8 +3,8 @@
 import type { TopicImage } from '../core/cluster/metadata/sections/topics.ts';
 import { KafkaError } from '../core/protocol/errors/errors.ts';
 import type { Next, Outcome, PartitionWrite } from '../core/server/apis/produce-admission.ts';
-import { SchemaValidator } from './validation/schema-validator.ts';
 import type { Feature } from '../core/server/feature.ts';
+import { SchemaValidator } from './validation/schema-validator.ts';
 
 declare module '../core/server/apis/context.ts' {
   interface FeatureContext {

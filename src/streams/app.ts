@@ -1,10 +1,10 @@
 /** A stream processing application: a topology, and the methods that run and query it. */
 
 import { Admin } from '../client/admin/admin.ts';
+import type { OdradekClient } from '../client/index.ts';
 import { type CloseOptions, closeWithin, warnUnconfirmed } from '../core/client/close-limit.ts';
 import type { Cluster } from '../core/client/cluster/cluster.ts';
 import { ClientError, closedError } from '../core/client/errors.ts';
-import type { OdradekClient } from '../client/index.ts';
 import { atMostUntil } from '../core/client/waiting.ts';
 import { StreamsBuilder, tableCodeOf, topologyOf, useClient } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';

@@ -1,5 +1,4 @@
 import type { MetadataImage } from '../core/cluster/metadata/image.ts';
-import { OdradekNode } from '../node/odradek-node.ts';
 import { asError } from '../core/platform/as-error.ts';
 import { measureDisk, measureProcess } from '../core/platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../core/platform/metrics/prometheus.ts';
@@ -7,10 +6,11 @@ import type { Logger, TimeAdvance } from '../core/platform/ports.ts';
 import { packageRoot } from '../core/platform/process/package.ts';
 import { addressText } from '../core/platform/text/address.ts';
 import { nodeClock } from '../core/platform/time/clock.ts';
-import { serveRegistry } from '../schemas/registry/serve.ts';
 import type { NodeConfig } from '../core/server/config/config.ts';
 import { openTieredStore } from '../core/server/config/tiered-storage-config.ts';
 import { consoleRoutes } from '../node/console-files.ts';
+import { OdradekNode } from '../node/odradek-node.ts';
+import { serveRegistry } from '../schemas/registry/serve.ts';
 import { type HeldPort, holdPorts } from './node-sockets.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { VirtualProcess } from './virtual-process.ts';

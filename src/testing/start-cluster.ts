@@ -1,5 +1,5 @@
-import { silentLogger } from '../core/client/cluster/rpc.ts';
 import type { NewTopic } from '../client/index.ts';
+import { silentLogger } from '../core/client/cluster/rpc.ts';
 import { asError } from '../core/platform/as-error.ts';
 import { installNativeCrc32c } from '../core/platform/crypto/crc32c.ts';
 import type { EditionOption } from '../core/platform/editions.ts';

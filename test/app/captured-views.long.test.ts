@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as z from 'zod';
 import { type AnyApp, defineApp, typed } from '../../src/app/index.ts';
-import { json } from '../../src/core/client/serde.ts';
 import { removeSource, type SourceConfig } from '../../src/connectors/sources/index.ts';
+import { json } from '../../src/core/client/serde.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { rowOf, securedCluster, statesOf } from './support.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { ReadBackupRecords } from '../../src/backups/protocol/messages/backups.ts';
 import { listBackupIds } from '../../src/backups/runner/catalog.ts';
 import { createBackup } from '../../src/backups/runner/create.ts';
 import { cancelRestore, planRestore, runRestore } from '../../src/backups/runner/restore/restore.ts';
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/core/protocol/access/access.ts';
-import { ReadBackupRecords } from '../../src/backups/protocol/messages/backups.ts';
 import { CreateAcls } from '../../src/core/protocol/messages/create-acls.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { owner, security } from '../core/server/support/owner.ts';

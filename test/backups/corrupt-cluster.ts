@@ -1,5 +1,5 @@
-import { acceptRecordLoss } from '../../src/core/client/admin/record-loss.ts';
 import { string } from '../../src/client/index.ts';
+import { acceptRecordLoss } from '../../src/core/client/admin/record-loss.ts';
 import type { start } from './backed-up-cluster.ts';
 
 type Cluster = Awaited<ReturnType<typeof start>>;

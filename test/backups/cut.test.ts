@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { queueTopicConfigs } from '../../src/queues/client/names.ts';
 import { takeCut } from '../../src/backups/coordinator/cut.ts';
 import { localBackupOffsets } from '../../src/backups/handlers/backups.ts';
+import { queueTopicConfigs } from '../../src/queues/client/names.ts';
 import { start } from './backed-up-cluster.ts';
 
 /** Takes a cut, and runs `meanwhile` after the leader has reported its offsets while markers are paused. */

@@ -1,8 +1,8 @@
 /** A queue keeps the finished jobs that the next backup needs for a restore to a point in time. */
 import { expect, test, vi } from 'vitest';
+import { backups, nextBackupStartMs } from '../../src/backups/metadata/sections/backups.ts';
 import { string } from '../../src/client/index.ts';
 import { persistentMap } from '../../src/core/cluster/metadata/persistent-map.ts';
-import { backups, nextBackupStartMs } from '../../src/backups/metadata/sections/backups.ts';
 import { inCluster, type Scene } from './restore/support.ts';
 
 const HOUR_MS = 3_600_000;

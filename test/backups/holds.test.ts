@@ -5,10 +5,10 @@ import { bytesOf, segmentsOf } from '../../src/backups/runner/manifest.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import '../../src/queues/client/admin/queues.ts';
 import '../../src/queues/client/engine.ts';
+import { BeginBackup, EndBackup } from '../../src/backups/protocol/messages/backups.ts';
 import { string, UnrecoverableError } from '../../src/client/index.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
 import { AlterShareGroupOffsets } from '../../src/queues/protocol/messages/alter-share-group-offsets.ts';
-import { BeginBackup, EndBackup } from '../../src/backups/protocol/messages/backups.ts';
 import { numbered, partitionIn, start } from './backed-up-cluster.ts';
 
 const QUICK = { limits: { retentionCheckMs: 1000, compactionCheckMs: 1000 } };

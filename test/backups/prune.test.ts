@@ -1,13 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../chaos/sim/prng.ts';
-import {
-  DATA,
-  entryName,
-  listBackupIds,
-  listData,
-  newBackupId,
-} from '../../src/backups/runner/catalog.ts';
+import { DATA, entryName, listBackupIds, listData, newBackupId } from '../../src/backups/runner/catalog.ts';
 import { verifyBackup } from '../../src/backups/runner/inspect.ts';
 import { encodeDocument, objectsOf } from '../../src/backups/runner/manifest.ts';
 import { pruneBackups } from '../../src/backups/runner/prune.ts';

@@ -12,9 +12,9 @@ import { TRANSACTION_LIMITS } from '../../src/core/cluster/coordinator/transacti
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { PrometheusMeter } from '../../src/core/platform/metrics/prometheus.ts';
 import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import {
   FakeLog,
   FakeTime,

@@ -4,10 +4,10 @@
  * client repeatedly changes a config. Last, they send heartbeats without a pause. Each rate follows a warm-up.
  */
 import { readFileSync } from 'node:fs';
+import { Odradek } from '../../src/client/node.ts';
 import { NodeDirectory } from '../../src/core/client/cluster/node-directory.ts';
 import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { RpcLink } from '../../src/core/client/cluster/rpc-link.ts';
-import { Odradek } from '../../src/client/node.ts';
 import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
 import { nodeClock } from '../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../src/core/platform/time/timers.ts';

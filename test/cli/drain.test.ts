@@ -6,8 +6,8 @@ import { COPY_RATE } from '../../src/cli/execute-reassignments.ts';
 import * as interrupt from '../../src/cli/interrupt.ts';
 import { Admin } from '../../src/client/admin/admin.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { oauthBearer, tokenOf } from '../http/support.ts';
 import { security } from '../core/server/support/owner.ts';
+import { oauthBearer, tokenOf } from '../http/support.ts';
 import { odradek } from './support/in-process.ts';
 
 afterEach(() => {

@@ -7,8 +7,8 @@ import { failureImpactText } from '../../src/cli/failure-impact-text.ts';
 import { describeFailureImpacts } from '../../src/core/client/admin/health/redundancy.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { oauthBearer, tokenOf } from '../http/support.ts';
 import { security } from '../core/server/support/owner.ts';
+import { oauthBearer, tokenOf } from '../http/support.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -7,8 +7,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { defineApp } from '../../src/app/index.ts';
 import { tokenReader } from '../../src/cli/credentials.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { oauthBearer, tokenOf } from '../http/support.ts';
 import { security } from '../core/server/support/owner.ts';
+import { oauthBearer, tokenOf } from '../http/support.ts';
 import { runBin } from './support/bin.ts';
 
 async function start() {

@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { startCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { startCluster } from '../../src/testing/index.ts';
 import { STEADY_LIMITS } from '../core/server/support/steady-cluster.ts';
 import { runBin } from './support/bin.ts';
 

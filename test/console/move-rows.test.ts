@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { ReplicaLogs } from '../../src/core/client/admin/health/partition-health.ts';
 import { moveRows, type Sample, totalOf, withSample } from '../../src/console/moves/move-rows.ts';
+import { ReplicaLogs } from '../../src/core/client/admin/health/partition-health.ts';
 
 const MOVE = { topic: 'a', partition: 0, replicas: [1, 2, 3], addingReplicas: [3], removingReplicas: [1] };
 

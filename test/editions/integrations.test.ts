@@ -2,10 +2,10 @@
 
 import { EventPattern } from '@nestjs/microservices';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { preview, type SinkConfig } from '../../src/connectors/sinks/index.ts';
 import { settingsOf } from '../../src/connectors/sources/settings.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { anySchema, avro, protobuf } from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { startService } from '../integrations/nest/service.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { outbox } from '../../src/connectors/outbox/index.ts';
 import { sink } from '../../src/connectors/sinks/index.ts';
 import { source } from '../../src/connectors/sources/index.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { streams } from '../../src/streams/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { PLAIN, useServers } from '../connectors/sources/support.ts';

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { LeaderClient, type SendToNode } from '../../src/core/cluster/metadata/leader-client.ts';
-import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { silentMeter } from '../../src/core/platform/metrics/silent-meter.ts';
 import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch-builder.ts';
 import { Checkpoints, CURSORS_TOPIC } from '../../src/http/checkpoints.ts';
 import { cursorText } from '../../src/http/cursor.ts';
 import type { HttpApiHost } from '../../src/http/host.ts';
 import { Leaders } from '../../src/http/leaders.ts';
+import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
 import { topicRecords } from '../core/cluster/coordinator/support/fakes.ts';
 
 const topicId = 'AQEBAQEBAQEBAQEBAQEBAQ';

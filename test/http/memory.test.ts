@@ -6,11 +6,11 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { nodeClock } from '../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../src/core/platform/time/timers.ts';
-import { SchemasTopic } from '../../src/schemas/registry/schemas-topic.ts';
-import { SchemaRegistry } from '../../src/schemas/serdes/registry-client.ts';
 import { EndUserLimiter } from '../../src/core/security/end-user-limiter.ts';
 import type { RequestContext } from '../../src/core/server/apis/request-context.ts';
 import { Budget, type BudgetHost, Budgets } from '../../src/http/budget.ts';
+import { SchemasTopic } from '../../src/schemas/registry/schemas-topic.ts';
+import { SchemaRegistry } from '../../src/schemas/serdes/registry-client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { follow, http, oauthBearer, originOf, tokenOf } from './support.ts';
 

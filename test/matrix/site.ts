@@ -1,5 +1,5 @@
 /** What one process of an application has: the cluster's address, credentials, and things to close when it stops. */
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+
 import {
   type Admin,
   type ConsumerRecord,
@@ -9,6 +9,7 @@ import {
   type OdradekOptions,
   string,
 } from '../../src/client/node.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import type { Ledger } from './ledger.ts';
 
 export const PASSWORD = 'a-password';

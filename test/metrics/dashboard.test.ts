@@ -5,8 +5,8 @@ import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';
 import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
-import { allMetrics } from '../../src/node/metrics.ts';
 import type { Metric } from '../../src/core/platform/ports.ts';
+import { allMetrics } from '../../src/node/metrics.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { dashboardQueries, hasPrometheus, lint, Prometheus } from './support.ts';
 

@@ -196,13 +196,7 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
 
   test('kcat reads the same records, and a Java consumer continues at its offset', async () => {
     const admin = cluster.client.admin();
-    const load = spawn('java', [
-      ...JAVA,
-      '-cp',
-      kafkaClassPath(),
-      'test/mirrors/Load.java',
-      kafka.bootstrap,
-    ]);
+    const load = spawn('java', [...JAVA, '-cp', kafkaClassPath(), 'test/mirrors/Load.java', kafka.bootstrap]);
     track('load', load);
     const loadEnded = once(load, 'close');
     let loadErrors = '';

@@ -1,13 +1,5 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  batchesOf,
-  chunkOf,
-  Diverged,
-  gapChunk,
-  slicesOf,
-  withMarker,
-} from '../../src/mirrors/runner/batches.ts';
 import { mirroredProducerId } from '../../src/core/protocol/records/producer-id-ranges.ts';
 import {
   FIELD,
@@ -20,6 +12,14 @@ import { RecordBatchBuilder } from '../../src/core/protocol/records/record-batch
 import { RecordCursor } from '../../src/core/protocol/records/record-cursor.ts';
 import { readMarker } from '../../src/core/protocol/records/transaction-marker.ts';
 import { RESTORE_OFFSETS_MAX } from '../../src/core/protocol/recovery/offset-gaps.ts';
+import {
+  batchesOf,
+  chunkOf,
+  Diverged,
+  gapChunk,
+  slicesOf,
+  withMarker,
+} from '../../src/mirrors/runner/batches.ts';
 
 function batchAt(offset: number, count: number, transactional = false, epoch = 0): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1024, transactional });

@@ -3,8 +3,8 @@
 import { describe, expect, test } from 'vitest';
 import { string, UnrecoverableError } from '../../src/client/index.ts';
 import { remoteLogIn } from '../../src/core/cluster/metadata/sections/remote-logs.ts';
-import { promote } from '../../src/mirrors/runner/promote.ts';
 import { MirrorTopics } from '../../src/mirrors/protocol/messages/mirror.ts';
+import { promote } from '../../src/mirrors/runner/promote.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { linkOf, type Scene, type Side, savedIn, valuesIn, withInterruptions } from './links.ts';
 import { between } from './support.ts';

@@ -1,11 +1,11 @@
 /** What a mirror asks of a source that is idle, distant, tiered, throttling or large. */
 
 import { expect, test } from 'vitest';
-import type { RemoteCluster } from '../../src/mirrors/runner/remote-cluster.ts';
-import { verify } from '../../src/mirrors/runner/verify.ts';
 import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../src/core/protocol/messages/fetch.ts';
 import type { MetadataRequest } from '../../src/core/protocol/messages/metadata.ts';
+import type { RemoteCluster } from '../../src/mirrors/runner/remote-cluster.ts';
+import { verify } from '../../src/mirrors/runner/verify.ts';
 import { between } from './support.ts';
 
 type Scene = Parameters<Parameters<typeof between>[0]>[0];

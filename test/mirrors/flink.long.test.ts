@@ -13,9 +13,9 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { flinkClassPath, hasJava } from '../compat/kafka-jars.ts';
 import { ToolsJvm } from '../compat/kafka-tools.ts';
 import { hasKcat, run } from '../compat/support.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 import { ApacheKafka } from '../counterparts/apache-kafka.ts';
 import { QUICK_JAVAC, QUICK_JVM } from '../counterparts/java.ts';
-import { owner, security } from '../core/server/support/owner.ts';
 
 const ODRADEK = 'bin/odradek';
 const OPENED = ['lang', 'util', 'util.concurrent', 'net', 'io', 'nio', 'time', 'text'];

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { describeSwitches } from '../../src/mirrors/client/switches.ts';
 import { string } from '../../src/client/index.ts';
 import { AlterFreeze, FREEZE_STATE, NO_FREEZE_ID, THAW } from '../../src/core/protocol/messages/freeze.ts';
+import { describeSwitches } from '../../src/mirrors/client/switches.ts';
 import { between, type sceneOf } from './support.ts';
 
 type Scene = ReturnType<typeof sceneOf>;

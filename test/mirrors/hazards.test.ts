@@ -2,14 +2,14 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { string } from '../../src/client/index.ts';
+import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
+import { WriteTxnMarkers } from '../../src/core/protocol/messages/write-txn-markers.ts';
+import { isMirroredProducerId } from '../../src/core/protocol/records/producer-id-ranges.ts';
+import { MirrorPositions, PromoteMirror } from '../../src/mirrors/protocol/messages/mirror.ts';
 import { gapChunk } from '../../src/mirrors/runner/batches.ts';
 import { sendToCopy } from '../../src/mirrors/runner/partition-copy.ts';
 import { verify } from '../../src/mirrors/runner/verify.ts';
-import { ZERO_UUID } from '../../src/core/protocol/bytes/uuid.ts';
-import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
-import { MirrorPositions, PromoteMirror } from '../../src/mirrors/protocol/messages/mirror.ts';
-import { WriteTxnMarkers } from '../../src/core/protocol/messages/write-txn-markers.ts';
-import { isMirroredProducerId } from '../../src/core/protocol/records/producer-id-ranges.ts';
 import { between } from './support.ts';
 
 const T0 = { topic: 't', partition: 0 };

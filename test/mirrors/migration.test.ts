@@ -3,13 +3,13 @@
 import '../../src/queues/client/engine.ts';
 import { describe, expect, test, vi } from 'vitest';
 import { bytes } from '../../src/client/index.ts';
+import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
+import { EndTxn } from '../../src/core/protocol/messages/end-txn.ts';
+import { NO_LEASE } from '../../src/mirrors/protocol/messages/mirror.ts';
 import { dropOffsets } from '../../src/mirrors/runner/groups.ts';
 import { describeMirrors } from '../../src/mirrors/runner/mirror.ts';
 import { RecordSchemas } from '../../src/mirrors/runner/record-schemas.ts';
 import { verify, verifyMigration } from '../../src/mirrors/runner/verify.ts';
-import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
-import { EndTxn } from '../../src/core/protocol/messages/end-txn.ts';
-import { NO_LEASE } from '../../src/mirrors/protocol/messages/mirror.ts';
 import { between } from './support.ts';
 
 type Scene = Parameters<Parameters<typeof between>[0]>[0];

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { reportFailure } from '../../src/mirrors/runner/mirror.ts';
 import { mirrorOf } from '../../src/connectors/runtime/list/describe.ts';
 import { sampleMirrors } from '../../src/mirrors/controller/metrics.ts';
+import { reportFailure } from '../../src/mirrors/runner/mirror.ts';
 import { between } from './support.ts';
 
 test(

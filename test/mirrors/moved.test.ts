@@ -2,14 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import { OdradekClient } from '../../src/client/index.ts';
 import { redirectOf } from '../../src/core/cluster/metadata/sections/freezes.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { MirrorHeartbeat, MirrorTopics, NO_LEASE } from '../../src/mirrors/protocol/messages/mirror.ts';
+import { RecoverTopic, TakeStandbyCut } from '../../src/mirrors/protocol/messages/standby.ts';
 import { runMirror } from '../../src/mirrors/runner/mirror.ts';
 import { promote } from '../../src/mirrors/runner/promote.ts';
 import { RemoteCluster } from '../../src/mirrors/runner/remote-cluster.ts';
 import { STANDBY_DEFAULTS } from '../../src/mirrors/runner/standby/follower.ts';
 import { describeHeldCut } from '../../src/mirrors/runner/standby/held-cut.ts';
-import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
-import { MirrorHeartbeat, MirrorTopics, NO_LEASE } from '../../src/mirrors/protocol/messages/mirror.ts';
-import { RecoverTopic, TakeStandbyCut } from '../../src/mirrors/protocol/messages/standby.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { http, originOf } from '../http/support.ts';
 import { linkOf, type Scene, valuesIn } from './links.ts';

@@ -1,9 +1,9 @@
 /** The replicated rewind of a read-only partition, and the gap that follows it. */
 
 import { describe, expect, test } from 'vitest';
+import { string } from '../../src/client/index.ts';
 import { groupLag } from '../../src/core/client/admin/group-lag.ts';
 import { offsetsOf } from '../../src/core/client/admin/log-position.ts';
-import { string } from '../../src/client/index.ts';
 import { PromoteMirror } from '../../src/mirrors/protocol/messages/mirror.ts';
 import { RewindMirror, SkipOffsets } from '../../src/mirrors/protocol/messages/rewind.ts';
 import { linkOf } from './links.ts';

@@ -4,6 +4,12 @@ import { describe, expect, test } from 'vitest';
 import { json } from '../../src/client/index.ts';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
+import { lastEndMs } from '../../src/core/security/credentials.ts';
+import {
+  DescribeStandbys,
+  RecoverTopic,
+  RetireStandby,
+} from '../../src/mirrors/protocol/messages/standby.ts';
 import { sendToCopy } from '../../src/mirrors/runner/partition-copy.ts';
 import { STANDBY_DEFAULTS } from '../../src/mirrors/runner/standby/follower.ts';
 import {
@@ -13,8 +19,6 @@ import {
   sealStandby,
 } from '../../src/mirrors/runner/standby/held-cut.ts';
 import { EMPTY_IMAGE } from '../../src/node/metadata.ts';
-import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../src/mirrors/protocol/messages/standby.ts';
-import { lastEndMs } from '../../src/core/security/credentials.ts';
 import { count as counted, streams } from '../../src/streams/index.ts';
 import { between, type sceneOf } from './support.ts';
 

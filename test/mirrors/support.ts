@@ -9,10 +9,10 @@ import '../../src/queues/client/admin/queues.ts';
 import '../../src/core/client/consumer/run/runner.ts';
 import '../../src/queues/client/engine.ts';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
+import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import type { MirrorOptions } from '../../src/mirrors/runner/mirror.ts';
 import { type PromoteOptions, promote } from '../../src/mirrors/runner/promote.ts';
 import { verify } from '../../src/mirrors/runner/verify.ts';
-import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 
 function startSide(world: SimWorld, name: string, nodes: number, config?: Partial<NodeConfigInput>) {
   const cluster = new SimCluster(

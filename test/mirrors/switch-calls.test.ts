@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import '../../src/client/admin/operations.ts';
 import { OdradekClient, UnrecoverableError } from '../../src/client/index.ts';
-import { LiveConnection } from '../../src/live/client/connection.ts';
 import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { LiveConnection } from '../../src/live/client/connection.ts';
 import { linkOf, type Scene } from './links.ts';
 import { between } from './support.ts';
 

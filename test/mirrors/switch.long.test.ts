@@ -9,8 +9,8 @@ import { string } from '../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { hasJava, kafkaClassPath } from '../compat/kafka-jars.ts';
 import { hasKcat, run } from '../compat/support.ts';
-import { QUICK_JVM } from '../counterparts/java.ts';
 import { owner, security } from '../core/server/support/owner.ts';
+import { QUICK_JVM } from '../counterparts/java.ts';
 
 const PASSWORD = 'a-test-password';
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 40_000, interval: 200 });

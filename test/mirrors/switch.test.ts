@@ -1,15 +1,18 @@
 import { describe, expect, it, vi } from 'vitest';
 import { switchLines } from '../../src/cli/mirror/switch.ts';
 import { OdradekClient, string } from '../../src/client/index.ts';
-import { promote } from '../../src/mirrors/runner/promote.ts';
-import type { RemoteCluster } from '../../src/mirrors/runner/remote-cluster.ts';
-import { STANDBY_DEFAULTS } from '../../src/mirrors/runner/standby/follower.ts';
-import { cancelSwitch } from '../../src/mirrors/runner/switch.ts';
 import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
 import { KafkaError } from '../../src/core/protocol/errors/errors.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../../src/core/protocol/messages/api-versions.ts';
 import { AlterFreeze } from '../../src/core/protocol/messages/freeze.ts';
-import { administrativeRuleOf, changesIn } from '../../src/core/server/apis/logging/administrative-changes.ts';
+import {
+  administrativeRuleOf,
+  changesIn,
+} from '../../src/core/server/apis/logging/administrative-changes.ts';
+import { promote } from '../../src/mirrors/runner/promote.ts';
+import type { RemoteCluster } from '../../src/mirrors/runner/remote-cluster.ts';
+import { STANDBY_DEFAULTS } from '../../src/mirrors/runner/standby/follower.ts';
+import { cancelSwitch } from '../../src/mirrors/runner/switch.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { linkOf } from './links.ts';
 import { between, type sceneOf } from './support.ts';

@@ -26,13 +26,13 @@ export const CORRECTIONS: readonly Correction[] = [
   },
   {
     release: 'b49bbf1d',
-    file: 'test/core/client/serde.test.ts',
+    file: 'test/client/serde.test.ts',
     name: /^json rejects a nested ({}|Error|1|NaN|Infinity|Invalid Date)/,
     reason: 'earlier programs send these values, so they are written with a warning unless onLoss is throw',
   },
   {
     release: 'b49bbf1d',
-    file: 'test/core/client/serde.test.ts',
+    file: 'test/client/serde.test.ts',
     name: /^json rejects a bare fraction/,
     reason: 'earlier programs read such fractions, so they are rounded with a warning unless onLoss is throw',
   },

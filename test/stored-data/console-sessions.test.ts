@@ -8,9 +8,9 @@ import {
   SESSIONS_PER_PRINCIPAL_MAX,
 } from '../../src/core/cluster/controller/access/console-sessions.ts';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { consolePrincipal, isSessionRevoked } from '../../src/core/security/credentials.ts';
 import { groupsByEffect, parsePrincipal, storedPrincipal } from '../../src/core/security/principal.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const SESSION = {
   type: 'ConsoleSession',

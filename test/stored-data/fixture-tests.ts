@@ -8,10 +8,10 @@ import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import type { SimNode } from '../../chaos/sim/node.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { acceptRecordLoss } from '../../src/core/client/admin/record-loss.ts';
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { type JobStatus, string } from '../../src/client/index.ts';
 import { parseIndex, parseState, parseTable } from '../../src/connectors/sources/state.ts';
+import { acceptRecordLoss } from '../../src/core/client/admin/record-loss.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
 import { loadCodec, setCodecLoader } from '../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../src/core/protocol/codecs/native.ts';
@@ -19,15 +19,19 @@ import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
 import { Produce } from '../../src/core/protocol/messages/produce.ts';
 import { END_USER_IDS_START, OWNED_IDS_START } from '../../src/core/protocol/records/producer-id-ranges.ts';
-import { readBatchHeader, splitBatches, stampProducer } from '../../src/core/protocol/records/record-batch.ts';
-import { loadCron } from '../../src/queues/scheduler/cron.ts';
-import { readRecord } from '../../src/schemas/registry/records.ts';
-import { RegistryState } from '../../src/schemas/registry/state.ts';
+import {
+  readBatchHeader,
+  splitBatches,
+  stampProducer,
+} from '../../src/core/protocol/records/record-batch.ts';
 import { ownedProducerId, storedProducerId } from '../../src/core/security/producer-ids.ts';
 import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { writeAtomically } from '../../src/core/storage/log/files/file-helpers.ts';
-import * as dsl from '../../src/streams/index.ts';
 import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
+import { loadCron } from '../../src/queues/scheduler/cron.ts';
+import { readRecord } from '../../src/schemas/registry/records.ts';
+import { RegistryState } from '../../src/schemas/registry/state.ts';
+import * as dsl from '../../src/streams/index.ts';
 import { produceOf } from '../core/server/support/kafka-listener.ts';
 
 interface StoredRecord {

@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import type { MetadataRecord } from '../../src/core/cluster/metadata/records.ts';
 import { topics } from '../../src/core/cluster/metadata/sections/topics.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { uuidFrom } from '../../src/core/protocol/bytes/uuid.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
 const RECORD = { type: 'ImpliedConfig', topicId, name: 'segment.ms' } as const;

@@ -1,10 +1,10 @@
 /** What a share group stores while its keys take turns. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
+import { keyHashOf } from '../../src/core/protocol/keys/key-hash.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { keyUsage } from '../../src/queues/metadata/sections/key-usage.ts';
 import { isFinished, type ShareProgress } from '../../src/queues/metadata/share-ranges.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { keyHashOf } from '../../src/core/protocol/keys/key-hash.ts';
 
 const STORED =
   '92923e9aa167b64151454241514542415145424151454241514542415100010001019199050d000000c0c0c2a350563290c092ccc893a1679194cb43217f5c6273138ccd2328cd138803c0';

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { JOB_COMMAND } from '../../src/queues/protocol/messages/update-jobs.ts';
 import { decodeCommand } from '../../src/queues/protocol/job-tracking.ts';
+import { JOB_COMMAND } from '../../src/queues/protocol/messages/update-jobs.ts';
 import { CONTENT, TableWorld } from '../queues/jobs/table-world.ts';
 
 test('the notice of a dead letter ends its writing', () => {

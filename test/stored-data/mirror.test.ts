@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { sceneOf } from '../mirrors/support.ts';
 import { startFrom } from '../core/storage/tiering/data-copies.ts';
+import { sceneOf } from '../mirrors/support.ts';
 
 const fixture: Record<'source' | 'target', Record<string, string>> = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'mirror-1.json.gz'))).toString(),

@@ -1,10 +1,10 @@
 /** The record of an owner's part in the limits of its queue. A later release must read it as it is. */
 
 import { expect, test } from 'vitest';
+import { uuidFrom } from '../../src/core/protocol/bytes/uuid.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { queueLimiters } from '../../src/queues/metadata/sections/queue-limiters.ts';
 import { shareConfigOf } from '../../src/queues/metadata/share-config.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
-import { uuidFrom } from '../../src/core/protocol/bytes/uuid.ts';
 
 const topicId = uuidFrom(new Uint8Array(16).fill(1));
 const RECORD = {

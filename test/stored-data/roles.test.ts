@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { alterRole } from '../../src/core/cluster/controller/access/acls.ts';
-import { sealStandby } from '../../src/mirrors/controller/standbys/cuts.ts';
 import { rolesIn } from '../../src/core/cluster/metadata/roles.ts';
 import { roles } from '../../src/core/cluster/metadata/sections/roles.ts';
+import { sealStandby } from '../../src/mirrors/controller/standbys/cuts.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { flowMessage } from '../../src/queues/protocol/job-calls.ts';
 

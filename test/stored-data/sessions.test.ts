@@ -3,8 +3,6 @@
 import { expect, test } from 'vitest';
 import { copySessionEnd, endSessions } from '../../src/core/cluster/controller/access/session-ends.ts';
 import { Draft } from '../../src/core/cluster/controller/draft.ts';
-import { followUser } from '../../src/mirrors/controller/standbys/access.ts';
-import { changedItems } from '../../src/mirrors/metadata/followed-items.ts';
 import type { MetadataImage } from '../../src/core/cluster/metadata/image.ts';
 import type { RecordOf } from '../../src/core/cluster/metadata/records.ts';
 import {
@@ -14,6 +12,8 @@ import {
 } from '../../src/core/cluster/metadata/sections/scram-credentials.ts';
 import { sessionEnds } from '../../src/core/cluster/metadata/sections/session-ends.ts';
 import { endInItemKey, sessionEndKey } from '../../src/core/cluster/metadata/session-end-keys.ts';
+import { followUser } from '../../src/mirrors/controller/standbys/access.ts';
+import { changedItems } from '../../src/mirrors/metadata/followed-items.ts';
 import { selectionOf } from '../../src/mirrors/metadata/standby-selection.ts';
 import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 

@@ -1,8 +1,8 @@
 /** The first row of `odradek_positions` that identifies the table of a sink. A later release must read it. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { postgres } from '../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../src/core/platform/metrics/silent-meter.ts';
 import { usePostgres } from '../connectors/sinks/postgres-support.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';

@@ -1,7 +1,7 @@
 /** The first offset metadata that shows a write of a sink. A later release must read it. */
 import { expect, test } from 'vitest';
-import { deferredOf, isSinkCommit, showsWrite } from '../../src/core/client/sink-commits.ts';
 import { sinkOf } from '../../src/connectors/runtime/list/describe.ts';
+import { deferredOf, isSinkCommit, showsWrite } from '../../src/core/client/sink-commits.ts';
 
 const WRITTEN = 'sink deferred: 0';
 const FAILED = 'sink failed: STORE_REFUSES: Correct it. (The sink has written records before.)';

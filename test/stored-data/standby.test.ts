@@ -14,9 +14,9 @@ import { METADATA_FORMAT } from '../../src/node/metadata.ts';
 import '../../src/core/client/security.ts';
 import { decodeFrame } from '../../src/core/cluster/raft/wal-format.ts';
 import { FEATURE_LEVEL } from '../../src/core/protocol/feature-levels.ts';
+import { startFrom } from '../core/storage/tiering/data-copies.ts';
 import { linkOf, savedIn, valuesIn } from '../mirrors/links.ts';
 import { sceneOf } from '../mirrors/support.ts';
-import { startFrom } from '../core/storage/tiering/data-copies.ts';
 
 const fixture: { writtenAtMs: number } & Record<'source' | 'target', Record<string, string>> = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'standby-1.json.gz'))).toString(),

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { nodeDisk } from '../../src/core/platform/disk/node-disk.ts';
 import { readIdentity } from '../../src/core/server/membership/identity.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 /** Creates the topic `t` with `compression.type=lz4`, and marks that value as ignored. */
 const IGNORED_COMPRESSION =

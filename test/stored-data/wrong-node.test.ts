@@ -4,12 +4,12 @@ import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { brokers } from '../../src/core/cluster/metadata/sections/brokers.ts';
 import { removedBrokers } from '../../src/core/cluster/metadata/sections/removed-brokers.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 import { LogRuns } from '../../src/core/server/membership/log-runs.ts';
 import { readStoredTime } from '../../src/core/server/time/stored-time.ts';
 import { writeAtomically } from '../../src/core/storage/log/files/file-helpers.ts';
 import { FilePool } from '../../src/core/storage/log/files/file-pool.ts';
 import { LogFiles } from '../../src/core/storage/log/files/log-files.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../src/node/metadata.ts';
 
 const ID = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const RUN = { type: 'BrokerRun', brokerId: 1, brokerEpoch: 1, runId: ID } as const;

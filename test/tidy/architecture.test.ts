@@ -16,8 +16,8 @@ test('every file that the architecture page names exists', () => {
 test('the life of a record names the files from `send` to `poll`', () => {
   const [, life = ''] = /^## The life of a record\n([\s\S]*?)^## /m.exec(page) ?? [];
   const chain = [...life.matchAll(/^\| \d \| `(.*?)` \|/gm)].map(([, name]) => name);
-  expect(chain.at(0)).toBe('client/producer/producer.ts');
-  expect(chain.at(-1)).toBe('client/consumer/record-loop.ts');
+  expect(chain.at(0)).toBe('core/client/producer/producer.ts');
+  expect(chain.at(-1)).toBe('core/client/consumer/record-loop.ts');
   expect(new Set(chain).size).toBe(chain.length);
 });
 

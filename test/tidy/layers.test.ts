@@ -1,11 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { cyclesOf, importsOf } from './imports.ts';
-import { layerOf, MAY_IMPORT } from './layers.ts';
+import { BASE, layerOf, MAY_IMPORT } from './layers.ts';
 import { sources } from './sources.ts';
-
-const directoryOf = (layer: string): string => layer.split('/')[0] ?? '';
-const DIRECTORIES = [...new Set(Object.keys(MAY_IMPORT).map(directoryOf))];
 
 const page = readFileSync(new URL('../../docs/internals/architecture.md', import.meta.url), 'utf8');
 
@@ -14,6 +11,7 @@ function layerViolations(path: string, lines: readonly string[]): string[] {
   return importsOf(path, lines).flatMap(({ line, target }) => {
     const to = layerOf(target);
     if (to === from || MAY_IMPORT[from]?.includes(to)) return [];
+    if (BASE.indexOf(to) > BASE.indexOf(from)) return [];
     return `${path}:${line}: ${from}/ may not import ${to}/. Move the shared piece down, or hand it in as a parameter from the layer that may know both.`;
   });
 }
@@ -28,21 +26,26 @@ test('each layer imports only the layers that it may', () => {
 });
 
 test('the architecture page lists the same layers in the same order', () => {
-  const rows = page.matchAll(/^\| (?:`([a-z]+)\/` )?\| (?:`([a-z-]+)\/` )?\| /gm);
-  let current = '';
-  const listed = Array.from(rows, ([, directory = current, below]) => {
-    current = directory;
-    return below ? `${directory}/${below}` : directory;
-  });
+  const listed = Array.from(page.matchAll(/^\| `([a-z/-]+)\/` \| /gm), ([, layer]) => layer);
   expect(listed).toEqual(Object.keys(MAY_IMPORT));
 });
 
-test('an import between directories points down the list', () => {
-  const depthOf = (layer: string) => DIRECTORIES.indexOf(directoryOf(layer));
-  const upward = Object.entries(MAY_IMPORT).flatMap(([from, targets]) =>
-    targets.filter((to) => depthOf(to) < depthOf(from)).map((to) => `${from} -> ${to}`),
+const importsWhere = (isWrong: (from: string, to: string) => boolean): string[] =>
+  Object.entries(MAY_IMPORT).flatMap(([from, targets]) =>
+    targets.filter((to) => isWrong(from, to)).map((to) => `${from} -> ${to}`),
   );
-  expect(upward).toEqual([]);
+
+test('the core imports nothing outside itself, and its directories import only those below them', () => {
+  const core = Object.keys(MAY_IMPORT).filter((layer) => layer.startsWith('core/'));
+  const depthOf = (layer: string) => core.findIndex((each) => each.split('/')[1] === layer.split('/')[1]);
+  const isUpward = (from: string, to: string) => !core.includes(to) || depthOf(to) < depthOf(from);
+  expect(importsWhere((from, to) => core.includes(from) && isUpward(from, to))).toEqual([]);
+});
+
+test('only a program imports a program, and only one that follows it in the list', () => {
+  const programs = ['cli', 'console', 'testing', 'app'];
+  const depthOf = (layer: string) => (programs.includes(layer) ? programs.indexOf(layer) : programs.length);
+  expect(importsWhere((from, to) => depthOf(to) < depthOf(from))).toEqual([]);
 });
 
 test('there are no import cycles', () => {
@@ -56,19 +59,15 @@ test('there are no import cycles', () => {
 });
 
 test('the rules detect multi-line, type-only and dynamic imports, and cycles', () => {
+  const log = 'src/core/storage/log/x.ts';
+  expect(layerViolations(log, ["import { a } from '../../cluster/raft/core.ts';"])).toHaveLength(1);
   expect(
-    layerViolations('src/storage/log/x.ts', ["import { a } from '../../cluster/raft/core.ts';"]),
+    layerViolations(log, ['import type {', '  a,', "} from '../../../queues/feature.ts';"]),
   ).toHaveLength(1);
-  expect(
-    layerViolations('src/storage/log/x.ts', [
-      'import type {',
-      '  a,',
-      "} from '../../cluster/raft/core.ts';",
-    ]),
-  ).toHaveLength(1);
-  expect(layerViolations('src/client/a/x.ts', ["await import('../../server/a.ts')"])).toHaveLength(1);
-  expect(layerViolations('src/storage/log/x.ts', ["import '../../protocol/core.ts';"])).toEqual([]);
-  expect(layerViolations('src/client/x.ts', [" * import a from '../server/a.ts';"])).toEqual([]);
+  expect(layerViolations('src/core/client/a/x.ts', ["await import('../../server/a.ts')"])).toHaveLength(1);
+  expect(layerViolations('src/core/platform/x.ts', ["import '../protocol/api.ts';"])).toHaveLength(1);
+  expect(layerViolations(log, ["import '../../protocol/core.ts';"])).toEqual([]);
+  expect(layerViolations('src/core/client/x.ts', [" * import a from '../server/a.ts';"])).toEqual([]);
   const imports = { a: ['b'], b: ['c', 'd'], c: ['b'], d: [] };
   expect(cyclesOf(new Map(Object.entries(imports)))).toEqual([['b', 'c', 'b']]);
 });

@@ -16,35 +16,35 @@ const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
     instead: 'the Clock port (wallMs)',
-    allowed: ['platform', 'cli', 'console'],
+    allowed: ['core/platform', 'cli', 'console'],
   },
   {
     pattern: /\bperformance\.now\b|\bhrtime\b/,
     instead: 'the Clock port (monotonicMs)',
-    allowed: ['platform', 'cli', 'console', 'testing'],
+    allowed: ['core/platform', 'cli', 'console', 'testing'],
   },
   {
     pattern: /\b(setTimeout|setInterval|setImmediate|queueMicrotask|clearTimeout|clearInterval)\b/,
     instead: 'the Timers port',
-    allowed: ['platform', 'transport', 'cli', 'console', 'testing'],
+    allowed: ['core/platform', 'core/transport', 'cli', 'console', 'testing'],
   },
   {
     pattern: /\bMath\.random\b|\brandomUUID\b|\bgetRandomValues\b/,
     instead: 'the Random port',
-    allowed: ['platform', 'cli'],
+    allowed: ['core/platform', 'cli'],
   },
   {
     pattern: /\bprocess\./,
     instead: 'a value handed in from cli/ (or Platform.crash)',
-    allowed: ['platform', 'cli'],
+    allowed: ['core/platform', 'cli'],
   },
   {
     pattern: /from ['"]node:/,
     instead: 'a port of platform/ports.ts',
     allowed: [
-      'platform',
-      'storage/object-store',
-      'transport',
+      'core/platform',
+      'core/storage/object-store',
+      'core/transport',
       'cli',
       'connectors/sinks',
       'connectors/sources',
@@ -54,22 +54,27 @@ const bans: readonly Ban[] = [
     ],
     raw: true,
   },
-  { pattern: /from ['"]ws['"]/, instead: 'the Network or Dialer port', allowed: ['transport'], raw: true },
+  {
+    pattern: /from ['"]ws['"]/,
+    instead: 'the Network or Dialer port',
+    allowed: ['core/transport'],
+    raw: true,
+  },
   {
     pattern: /\bBuffer\b/,
     instead: 'Uint8Array, DataView and TextEncoder: this code also runs in browsers',
     allowed: [
-      'platform',
-      'transport',
+      'core/platform',
+      'core/transport',
       'cli',
       'connectors/sinks',
       'connectors/sources',
-      'server',
-      'server/http',
-      'storage/log',
-      'storage/trees',
-      'cluster/raft',
-      'storage/object-store',
+      'core/server',
+      'http',
+      'core/storage/log',
+      'queues/trees',
+      'core/cluster/raft',
+      'core/storage/object-store',
     ],
   },
 ];
@@ -98,10 +103,10 @@ test('the rule sees each banned call, and leaves comments and strings alone', ()
     'process.exit(1);',
     'Buffer.from(x);',
   ]) {
-    expect(platformViolations('src/cluster/controller/x.ts', [line]), line).toHaveLength(1);
+    expect(platformViolations('src/core/cluster/controller/x.ts', [line]), line).toHaveLength(1);
   }
   expect(
-    platformViolations('src/cluster/controller/x.ts', [
+    platformViolations('src/core/cluster/controller/x.ts', [
       '// not Date.now()',
       ' * Math.random',
       "log('setTimeout')",

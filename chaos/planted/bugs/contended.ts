@@ -10,7 +10,10 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'return this.image();',
     scenario: 'contended',
     seedsMax: 300,
-    test: { file: 'test/core/cluster/coordinator/coordinator.test.ts', title: 'fetches only committed offsets' },
+    test: {
+      file: 'test/core/cluster/coordinator/coordinator.test.ts',
+      title: 'fetches only committed offsets',
+    },
   },
   {
     name: 'topic answered before it is committed',

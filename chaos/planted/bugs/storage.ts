@@ -195,7 +195,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'true;',
     scenario: 'rot',
     seedsMax: 2000,
-    test: { file: 'test/core/cluster/raft/storage.test.ts', title: 'distinguishes corruption from a torn tail' },
+    test: {
+      file: 'test/core/cluster/raft/storage.test.ts',
+      title: 'distinguishes corruption from a torn tail',
+    },
   },
   {
     name: 'bit rot taken for a torn tail after a power loss',
@@ -205,7 +208,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'corruption.pageCacheLost',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: {
+      file: 'test/core/storage/log/torn-tails.test.ts',
+      title: 'takes the log offline after a power loss',
+    },
   },
   {
     name: 'valid zeros taken for an unwritten sector',
@@ -215,7 +221,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'return true;',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: {
+      file: 'test/core/storage/log/torn-tails.test.ts',
+      title: 'takes the log offline after a power loss',
+    },
   },
   {
     name: 'bit rot in the last journal frame taken for a torn write',
@@ -225,7 +234,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'entry.isCorrupt',
     scenario: 'rottenTails',
     seedsMax: 2000,
-    test: { file: 'test/core/storage/log/torn-tails.test.ts', title: 'takes the log offline after a power loss' },
+    test: {
+      file: 'test/core/storage/log/torn-tails.test.ts',
+      title: 'takes the log offline after a power loss',
+    },
   },
   {
     name: 'sectors of the quorum log left unmarked',

@@ -89,7 +89,10 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierMoves',
     seedsMax: 60,
     trips: 'producer state lost',
-    test: { file: 'test/core/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
+    test: {
+      file: 'test/core/storage/replication/tiers.test.ts',
+      title: 'a follower copies only the local tail',
+    },
   },
   {
     name: 'tiers: new replica lacks the epochs of uploaded records',
@@ -100,7 +103,10 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     scenario: 'tierMoves',
     seedsMax: 60,
     trips: 'wrong leader epoch',
-    test: { file: 'test/core/storage/replication/tiers.test.ts', title: 'a follower copies only the local tail' },
+    test: {
+      file: 'test/core/storage/replication/tiers.test.ts',
+      title: 'a follower copies only the local tail',
+    },
   },
   {
     name: 'tiers: retention by size counts both tiers',

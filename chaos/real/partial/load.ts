@@ -3,8 +3,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek, string } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Site } from './site.ts';
 
 export const TOPIC = 'load';

@@ -3,8 +3,8 @@
  * offsets, and the rules that any consistent copy of that data satisfies.
  */
 
-import { NO_MEMBER } from '../../../src/core/client/consumer/offset-committer.ts';
 import type { NewTopic, TransactionalProducer } from '../../../src/client/index.ts';
+import { NO_MEMBER } from '../../../src/core/client/consumer/offset-committer.ts';
 import { type TextRecord, tableOf } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';

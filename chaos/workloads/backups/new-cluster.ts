@@ -1,8 +1,8 @@
 /** An empty cluster of one node, into which a backup is restored. */
 
 import { type OdradekClient, string } from '../../../src/client/index.ts';
-import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
+import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import type { TextRecord } from '../../checker/backup-contents.ts';
 import type { SimWorld } from '../../sim/world.ts';
 import { ClientMachine } from '../client-machine.ts';

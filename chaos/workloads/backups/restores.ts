@@ -3,10 +3,10 @@
  * applications continue in each restored cluster, where they may repeat work but must skip none.
  */
 
-import type { OdradekClient, TransactionalProducer } from '../../../src/client/index.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { BackupError } from '../../../src/backups/runner/errors.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import type { OdradekClient, TransactionalProducer } from '../../../src/client/index.ts';
 import type { ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';
 import { type TextRecord, tableOf } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';

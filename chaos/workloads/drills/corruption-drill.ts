@@ -3,14 +3,14 @@
  * with outages. Every record outside the named gaps must be intact, in the restored cluster and in the original.
  */
 
-import { acceptRecordLoss } from '../../../src/core/client/admin/record-loss.ts';
-import { string } from '../../../src/client/index.ts';
 import { listBackupIds } from '../../../src/backups/runner/catalog.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { verifyBackup } from '../../../src/backups/runner/inspect.ts';
 import { type BackupGap, gapsOf, type Manifest } from '../../../src/backups/runner/manifest.ts';
 import { pruneBackups } from '../../../src/backups/runner/prune.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { string } from '../../../src/client/index.ts';
+import { acceptRecordLoss } from '../../../src/core/client/admin/record-loss.ts';
 import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
 import { scanBatches } from '../../../src/core/storage/log/recovery/batch-scan.ts';
 import { isStoreError, type ObjectStore } from '../../../src/core/storage/object-store/object-store.ts';

@@ -1,9 +1,9 @@
 /** A cluster of one node beside the simulated cluster. Its records have no second replica. */
 
-import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { makeDirectory } from '../../../src/core/storage/log/files/file-helpers.ts';
+import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import type { SimNode } from '../../sim/node.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';
 import type { SimWorld } from '../../sim/world.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { DeadJob, JobState, TransactionalProducer } from '../../../src/client/index.ts';
-import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
 import { trackingOf } from '../../../src/queues/protocol/job-tracking.ts';
+import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
 import {
   endingOf,
   matchesCounts,

@@ -4,8 +4,8 @@
  */
 
 import type { Admin, QueueSettings } from '../../../src/client/index.ts';
-import { queueTopicNames } from '../../../src/queues/client/names.ts';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import { queueTopicNames } from '../../../src/queues/client/names.ts';
 import { checkQueueHistory } from '../../checker/queues/checker.ts';
 import { eventsOf, type QueueHistory } from '../../checker/queues/history.ts';
 import { lostJobs } from '../../checker/queues/outcome-rules.ts';

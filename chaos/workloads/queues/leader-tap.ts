@@ -3,10 +3,17 @@
  * ended, and it never sees the deliveries that were lost on the way.
  */
 
-import type { OffsetRange } from '../../../src/queues/metadata/share-ranges.ts';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
+import type { OffsetRange } from '../../../src/queues/metadata/share-ranges.ts';
+import {
+  ATTEMPTS_HEADER,
+  JOB_DUE_HEADER,
+  JOB_ID_HEADER,
+} from '../../../src/queues/protocol/delay-headers.ts';
 import {
   ACKNOWLEDGE_TYPE,
   type AcknowledgementBatch,
@@ -14,13 +21,6 @@ import {
   type ShareAcknowledgeRequest,
 } from '../../../src/queues/protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../../src/queues/protocol/messages/share-fetch.ts';
-import {
-  ATTEMPTS_HEADER,
-  JOB_DUE_HEADER,
-  JOB_ID_HEADER,
-} from '../../../src/queues/protocol/delay-headers.ts';
-import { splitBatches } from '../../../src/core/protocol/records/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../../src/core/protocol/records/record-decoder.ts';
 import type { Confirmations } from '../../../src/queues/share/confirmations.ts';
 import { type Acknowledge, positionOf } from '../../checker/queues/history.ts';
 import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';

@@ -1,8 +1,8 @@
 /** Brings a cluster to the declaration of an application: observes, plans and executes. */
 
-import { isUnknownTopic } from '../../core/client/admin/retry.ts';
 import type { Odradek } from '../../client/node.ts';
 import type { SourceConfig } from '../../connectors/sources/config.ts';
+import { isUnknownTopic } from '../../core/client/admin/retry.ts';
 import type { AppModel } from '../model.ts';
 import type { RevisionCheck } from '../view-revision.ts';
 import { type Connectors, connectorProblems } from './connectors.ts';

@@ -1,12 +1,12 @@
 /** Compares one declared topic, queue or schedule with the cluster, and decides which differences lose data. Pure. */
 
-import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
-import { configsOf } from '../../queues/client/settings.ts';
 import {
   canonicalTopicConfig,
   TOPIC_CONFIGS,
   topicConfigProblem,
 } from '../../core/cluster/metadata/topic-config.ts';
+import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
+import { configsOf } from '../../queues/client/settings.ts';
 import type { QueueModel, ScheduleTiming, TopicModel } from '../model.ts';
 import type { MarkedPart } from './mark.ts';
 import type {

@@ -1,8 +1,8 @@
 /** The names and prefixes that a part occupies, and their conflicts. They count without ACLs too, which may come later. */
 
-import { semanticsTopicOf } from '../../streams/admin/streams-semantics.ts';
 import { progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { INTERNAL_SUFFIX } from '../../core/protocol/topics/internal-topics.ts';
+import { semanticsTopicOf } from '../../streams/admin/streams-semantics.ts';
 import { MARKS_TOPIC, type Mark, type MarkedPart } from './mark.ts';
 
 /** Returns the existing topics of a part. The main one comes last, so that an interrupted deletion still has its id. */

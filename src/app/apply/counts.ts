@@ -1,7 +1,7 @@
 /** Counts the records and jobs that the steps of a plan delete or copy. */
 
-import { ignoreFailure } from '../../core/client/admin/calls.ts';
 import type { Admin, Odradek } from '../../client/node.ts';
+import { ignoreFailure } from '../../core/client/admin/calls.ts';
 import { inParallel } from './execute.ts';
 import type { Affected, Count, Observed, Step } from './types.ts';
 

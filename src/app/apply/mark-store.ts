@@ -3,9 +3,9 @@
  * All runs share a transactional id, and fencing makes each write a compare-and-swap on that lock.
  */
 
+import type { OdradekClient } from '../../client/index.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { ensureTopic } from '../../core/client/ensure-topic.ts';
-import type { OdradekClient } from '../../client/index.ts';
 import { string } from '../../core/client/serde.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { sleep } from '../../core/platform/time/retry.ts';

@@ -1,18 +1,18 @@
 /** Reads what the planner must know of a cluster. It changes nothing. */
 
+import { listAccess } from '../../client/admin/role-changes.ts';
+import type { Admin, OdradekClient } from '../../client/index.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { resourceOf } from '../../core/client/admin/configs.ts';
 import { configDescription } from '../../core/client/admin/responses.ts';
 import { check } from '../../core/client/admin/retry.ts';
-import { listAccess } from '../../client/admin/role-changes.ts';
 import { describeTopics, successorOf } from '../../core/client/admin/topics.ts';
-import type { Admin, OdradekClient } from '../../client/index.ts';
-import { queueTopicNames } from '../../queues/client/names.ts';
 import { string } from '../../core/client/serde.ts';
 import { CONFIG_SOURCE } from '../../core/cluster/metadata/topic-config.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../core/protocol/messages/describe-configs.ts';
 import { Metadata } from '../../core/protocol/messages/metadata.ts';
+import { queueTopicNames } from '../../queues/client/names.ts';
 import type { AppModel } from '../model.ts';
 import { scheduleText } from './changes.ts';
 import { inParallel } from './execute.ts';

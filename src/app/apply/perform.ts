@@ -1,14 +1,14 @@
 /** Carries out one step of a plan. */
 
+import type { Admin, Odradek, Queue } from '../../client/node.ts';
+import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { filterOf } from '../../core/client/admin/acls.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { check, isUnknownTopic } from '../../core/client/admin/retry.ts';
 import { deleteTopic } from '../../core/client/admin/topic-changes.ts';
 import { lookUpTopicIds } from '../../core/client/admin/topics.ts';
 import type { AclEntry } from '../../core/client/admin/types.ts';
-import type { Admin, Odradek, Queue } from '../../client/node.ts';
 import { string } from '../../core/client/serde.ts';
-import type { SourceConfig } from '../../connectors/sources/config.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { DeleteAcls } from '../../core/protocol/messages/delete-acls.ts';
 import { slotConfigOf } from './database.ts';

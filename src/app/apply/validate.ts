@@ -1,15 +1,15 @@
 /** Finds the steps of a plan that would be rejected, so that a run does not stop after its first changes. */
 
+import type { Odradek } from '../../client/node.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { alterConfigs } from '../../core/client/admin/configs.ts';
 import { check, isUnknownTopic } from '../../core/client/admin/retry.ts';
 import { createPartitions, creationOf } from '../../core/client/admin/topic-changes.ts';
 import { isRetriable } from '../../core/client/errors.ts';
-import type { Odradek } from '../../client/node.ts';
-import { checkOptions, scheduleInstructions } from '../../queues/client/adding/job-options.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { CreateTopics } from '../../core/protocol/messages/create-topics.ts';
+import { checkOptions, scheduleInstructions } from '../../queues/client/adding/job-options.ts';
 import { loadCron, nextTick } from '../../queues/scheduler/cron.ts';
 import type { ScheduleModel } from '../model.ts';
 import { inParallel } from './execute.ts';

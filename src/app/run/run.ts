@@ -1,9 +1,9 @@
 /** Runs the parts of an application in one process: their start, their health and their shutdown. */
 
+import type { Odradek } from '../../client/node.ts';
 import { closeWithin } from '../../core/client/close-limit.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import type { Declared } from '../../core/client/declared.ts';
-import type { Odradek } from '../../client/node.ts';
 import { checkedLater, object, rule, shown } from '../../core/client/option-rules.ts';
 import { atMostUntil, bounded, type CallOptions, onAbort } from '../../core/client/waiting.ts';
 import { asError } from '../../core/platform/as-error.ts';

@@ -1,9 +1,9 @@
 /** Runs a declared worker, and checks its jobs, progress and results. */
 
 import { ClientError, UnrecoverableError } from '../../client/node.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import type { Job, WorkerJobContext } from '../../queues/client/types.ts';
 import { handlersWithoutSettings } from '../../queues/client/workers/job-runner.ts';
-import { asError } from '../../core/platform/as-error.ts';
 import { type Step, stepsOf } from '../declaration.ts';
 import { AppError } from '../errors.ts';
 import { matches, parsed, parsedWhole, storable, UNCHECKED } from '../schema.ts';

@@ -2,13 +2,8 @@
 
 import type { ControllerFeature } from '../../core/cluster/controller/deciders.ts';
 import { decider } from '../../core/cluster/controller/deciders.ts';
-import {
-  beginRestore,
-  describeRestores,
-  endRestore,
-  restoreState,
-} from './restores.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../protocol/messages/restore.ts';
+import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
 
 export const RESTORE_CONTROLLER: ControllerFeature = {
   deciders: (config, topics) => [

@@ -3,8 +3,19 @@
  * cannot be found by name. An interrupted restore therefore never exposes a part of its data.
  */
 
+import { checkCredential, credentialRecord } from '../../core/cluster/controller/access/scram-users.ts';
+import { copySessionEnd } from '../../core/cluster/controller/access/session-ends.ts';
+import type { ControllerConfig } from '../../core/cluster/controller/config.ts';
+import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
+import { unknownPartition } from '../../core/cluster/controller/responses.ts';
+import type { Entropy, Topics } from '../../core/cluster/controller/topics/topics.ts';
+import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { credentialKey } from '../../core/cluster/metadata/sections/scram-credentials.ts';
+import { publishedNameOf } from '../../core/cluster/metadata/sections/topics.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
+import { hasValidBits } from '../../queues/metadata/packed-ranges.ts';
+import { areAscending, RANGE_STATE } from '../../queues/metadata/share-ranges.ts';
 import type {
   BeginRestoreRequest,
   EndRestoreRequest,
@@ -12,17 +23,6 @@ import type {
   RestoreStateRequest,
   StagedTopics,
 } from '../protocol/messages/restore.ts';
-import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { hasValidBits } from '../../queues/metadata/packed-ranges.ts';
-import { credentialKey } from '../../core/cluster/metadata/sections/scram-credentials.ts';
-import { publishedNameOf } from '../../core/cluster/metadata/sections/topics.ts';
-import { areAscending, RANGE_STATE } from '../../queues/metadata/share-ranges.ts';
-import { checkCredential, credentialRecord } from '../../core/cluster/controller/access/scram-users.ts';
-import { copySessionEnd } from '../../core/cluster/controller/access/session-ends.ts';
-import type { ControllerConfig } from '../../core/cluster/controller/config.ts';
-import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
-import { unknownPartition } from '../../core/cluster/controller/responses.ts';
-import type { Entropy, Topics } from '../../core/cluster/controller/topics/topics.ts';
 
 const RESTORE_ID_CHARS_MAX = 512;
 /** A sink that has not run during this many restores of a topic resumes at its group's offsets. */

@@ -3,6 +3,12 @@
  * of records, ends those that are not renewed, and serves the cut of each backup.
  */
 
+import { SteppedJobs, type Steps } from '../../core/cluster/coordinator/stepped-jobs.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../core/cluster/metadata/in-order.ts';
+import { Leadership } from '../../core/cluster/metadata/leadership.ts';
+import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
+import { encodeSnapshot } from '../../core/cluster/metadata/snapshot.ts';
 import type { Logger, Meter, Metric, Timers } from '../../core/platform/ports.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
@@ -14,12 +20,6 @@ import {
   ReadBackupMetadata,
   RenewBackup,
 } from '../protocol/messages/backups.ts';
-import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../core/cluster/metadata/in-order.ts';
-import { Leadership } from '../../core/cluster/metadata/leadership.ts';
-import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
-import { encodeSnapshot } from '../../core/cluster/metadata/snapshot.ts';
-import { SteppedJobs, type Steps } from '../../core/cluster/coordinator/stepped-jobs.ts';
 import { type CutSources, takeCut } from './cut.ts';
 
 const LEASE_MS = 60_000;

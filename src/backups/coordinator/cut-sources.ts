@@ -1,6 +1,6 @@
-import type { CutSources } from './cut.ts';
-import { ListBackupOffsets } from '../protocol/messages/backups.ts';
 import type { NodeParts } from '../../core/server/feature.ts';
+import { ListBackupOffsets } from '../protocol/messages/backups.ts';
+import type { CutSources } from './cut.ts';
 
 /** Returns what the coordinators of backups and standbys need from their node to take a cut. */
 export function cutSourcesOf({

@@ -6,16 +6,16 @@
  * and a transaction without a marker is committed exactly if the image has it in the state PrepareCommit.
  */
 
+import type { MetadataLog } from '../../core/cluster/coordinator/group-log.ts';
+import { type PartitionKey, partitionKey, toKeys } from '../../core/cluster/coordinator/partitions.ts';
+import type { TransactionCoordinator } from '../../core/cluster/coordinator/transactions/coordinator.ts';
+import { type MetadataImage, NO_LEADER, type TopicImage } from '../../core/cluster/metadata/image.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Clock } from '../../core/platform/ports.ts';
 import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { type Cut, isExcluded, type ListBackupOffsets } from '../protocol/messages/backups.ts';
 import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
-import { type MetadataImage, NO_LEADER, type TopicImage } from '../../core/cluster/metadata/image.ts';
-import type { MetadataLog } from '../../core/cluster/coordinator/group-log.ts';
-import { type PartitionKey, partitionKey, toKeys } from '../../core/cluster/coordinator/partitions.ts';
-import type { TransactionCoordinator } from '../../core/cluster/coordinator/transactions/coordinator.ts';
+import { type Cut, isExcluded, type ListBackupOffsets } from '../protocol/messages/backups.ts';
 
 /** Bounds the time for which an unresponsive leader can delay transaction markers. */
 const LEADER_TIMEOUT_MS = 1_000;

@@ -3,6 +3,11 @@
 import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { CorruptRecords } from '../../core/protocol/errors/corrupt-records.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { BrokerContext } from '../../core/server/apis/context.ts';
+import { forwardedToController } from '../../core/server/apis/forward.ts';
+import { serves } from '../../core/server/apis/serves.ts';
+import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
+import type { PartitionId, ReplicaLog } from '../../core/storage/replication/types.ts';
 import {
   BeginBackup,
   DescribeBackups,
@@ -12,11 +17,6 @@ import {
   ReadBackupRecords,
   RenewBackup,
 } from '../protocol/messages/backups.ts';
-import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
-import type { PartitionId, ReplicaLog } from '../../core/storage/replication/types.ts';
-import type { BrokerContext } from '../../core/server/apis/context.ts';
-import { forwardedToController } from '../../core/server/apis/forward.ts';
-import { serves } from '../../core/server/apis/serves.ts';
 
 const READ_BYTES_MAX = 4 * 2 ** 20;
 

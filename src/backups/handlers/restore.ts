@@ -1,7 +1,9 @@
 /** The restore APIs. Partition leaders receive the records, and the controller handles the rest. */
 
-import { stagedById } from '../controller/restores.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { forwardedToController } from '../../core/server/apis/forward.ts';
+import { serves } from '../../core/server/apis/serves.ts';
+import { stagedById } from '../controller/restores.ts';
 import {
   BeginRestore,
   DescribeRestores,
@@ -9,8 +11,6 @@ import {
   RestoreRecords,
   RestoreState,
 } from '../protocol/messages/restore.ts';
-import { forwardedToController } from '../../core/server/apis/forward.ts';
-import { serves } from '../../core/server/apis/serves.ts';
 
 export const beginRestore = forwardedToController(BeginRestore);
 export const restoreState = forwardedToController(RestoreState);

@@ -1,8 +1,8 @@
 /** What backups add to the cluster metadata. */
 
 import type { MetadataFeature } from '../../core/cluster/metadata/image.ts';
-import { backups, isHeldForBackup } from './sections/backups.ts';
 import { consoleSessions } from '../../core/cluster/metadata/sections/console-sessions.ts';
+import { backups, isHeldForBackup } from './sections/backups.ts';
 
 declare module '../../core/cluster/metadata/sections/index.ts' {
   interface FeatureSections {

@@ -2,7 +2,6 @@
 
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { decodeSnapshot } from '../../core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../node/metadata.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Random } from '../../core/platform/ports.ts';
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
@@ -14,6 +13,7 @@ import {
   type ObjectInfo,
   type ReadableObjectStore,
 } from '../../core/storage/object-store/object-store.ts';
+import { EMPTY_IMAGE } from '../../node/metadata.ts';
 import { BackupError } from './errors.ts';
 import { type Checkpoint, decodeCheckpoint, decodeManifest, type Manifest } from './manifest.ts';
 

@@ -5,16 +5,16 @@
 
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { abortedError } from '../../core/client/waiting.ts';
-import { KNOWN_IDS_MAX } from '../metadata/sections/backups.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { assert } from '../../core/platform/assert.ts';
 import { sleep } from '../../core/platform/time/retry.ts';
 import { TokenBucket } from '../../core/platform/time/token-bucket.ts';
 import { forEachConcurrently } from '../../core/platform/worker-pool.ts';
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
-import { type Cut, isExcluded } from '../protocol/messages/backups.ts';
 import type { ObjectStore } from '../../core/storage/object-store/object-store.ts';
 import { whileUnavailable } from '../../core/storage/object-store/retrying-store.ts';
+import { KNOWN_IDS_MAX } from '../metadata/sections/backups.ts';
+import { type Cut, isExcluded } from '../protocol/messages/backups.ts';
 import {
   type CatalogEntry,
   DATA,

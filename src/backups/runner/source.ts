@@ -5,6 +5,7 @@ import type { Attempt } from '../../core/client/cluster/rpc.ts';
 import type { Api, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { levelMessage } from '../../core/protocol/feature-levels.ts';
+import { verifyFetched } from '../../core/protocol/reading/verify-fetched.ts';
 import {
   BeginBackup,
   type Cut,
@@ -13,7 +14,6 @@ import {
   ReadBackupRecords,
   RenewBackup,
 } from '../protocol/messages/backups.ts';
-import { verifyFetched } from '../../core/protocol/reading/verify-fetched.ts';
 import { BackupError } from './errors.ts';
 
 /** The time for which a request to the cluster is retried before the backup fails. */

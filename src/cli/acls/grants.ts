@@ -12,10 +12,10 @@ import {
   type RoleName,
 } from '../../client/admin/roles.ts';
 import type { AclEntry, Admin } from '../../client/node.ts';
-import { displayQueueName, parseQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { printable } from '../../core/platform/text/printable.ts';
 import { shellWord } from '../../core/platform/text/shell-word.ts';
 import { WILDCARD } from '../../core/protocol/access/access.ts';
+import { displayQueueName, parseQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { warnOfUnmatched } from '../access-warnings.ts';
 import { command } from '../command.ts';
 import { withConnection } from '../connection.ts';

@@ -1,7 +1,7 @@
 /** Finds out what a change of a topic would harm, with the permissions of the caller. */
 
-import type { CommittedOffset, GroupListing } from '../../core/client/admin/types.ts';
 import type { Admin, OdradekClient } from '../../client/index.ts';
+import type { CommittedOffset, GroupListing } from '../../core/client/admin/types.ts';
 import { text } from '../../core/client/serde.ts';
 import { isSinkCommit } from '../../core/client/sink-commits.ts';
 import { appOfTopic } from '../../core/cluster/metadata/streams-apps.ts';

@@ -1,9 +1,9 @@
 /** Asks the cluster whether it would accept a change of a topic, without making it. */
 
+import type { OdradekClient } from '../../client/index.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { alterConfigs } from '../../core/client/admin/configs.ts';
 import { createPartitions } from '../../core/client/admin/topic-changes.ts';
-import type { OdradekClient } from '../../client/index.ts';
 import type { TopicChange } from './survey.ts';
 
 /** @throws KafkaError with which the change would fail */

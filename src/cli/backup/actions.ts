@@ -1,12 +1,12 @@
 /** Runs the subcommands of `odradek backup`. */
 
 import { setMaxListeners } from 'node:events';
-import { silentLogger } from '../../core/client/cluster/rpc.ts';
 import { listBackupIds, newestBackups } from '../../backups/runner/catalog.ts';
 import { createBackup } from '../../backups/runner/create.ts';
 import { listBackups, summaryOf, type Verification, verifyBackup } from '../../backups/runner/inspect.ts';
 import type { BackupGap } from '../../backups/runner/manifest.ts';
 import { pruneBackups } from '../../backups/runner/prune.ts';
+import { silentLogger } from '../../core/client/cluster/rpc.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { installNativeCrc32c } from '../../core/platform/crypto/crc32c.ts';
 import { printable } from '../../core/platform/text/printable.ts';

@@ -1,6 +1,5 @@
 /** Runs `odradek restore`. */
 
-import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import type { RestoreOptions, RestorePart } from '../../backups/runner/restore/options.ts';
 import {
   cancelRestore,
@@ -12,6 +11,7 @@ import {
   type RestoreResult,
   runRestore,
 } from '../../backups/runner/restore/restore.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { editionAdvice, withEdition } from '../../core/platform/editions.ts';
 import { collectLessOften } from '../../core/platform/process/v8-flags.ts';

@@ -1,5 +1,5 @@
-import { disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
+import { disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
 import { addressText } from '../../core/platform/text/address.ts';
 import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
+import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../core/client/admin/log-position.ts';
 import type { EndGoal } from '../../core/client/consumer/end-watch.ts';
 import type { JsonContext } from '../../core/client/json-options.ts';
-import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { withEdition } from '../../core/platform/editions.ts';
 import { command } from '../command.ts';

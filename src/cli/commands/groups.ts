@@ -1,6 +1,6 @@
+import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { totalLag } from '../../core/client/admin/group-lag.ts';
 import type { OffsetChange, OffsetResetTarget } from '../../core/client/admin/operation-types.ts';
-import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../core/platform/text/printable.ts';
 import { cellOptions } from '../cell-options.ts';
 import { command, commandGroup } from '../command.ts';

@@ -1,7 +1,7 @@
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
-import { printable } from '../../core/platform/text/printable.ts';
 import { command, commandGroup } from '../command.ts';
 import { describeNewTopic, withConnection } from '../connection.ts';
 import { type CommonOptions, commandEdition, int, optionalFlag, parsed } from '../options.ts';

@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { fetchBrokerLogs, fetchReassignments } from '../../core/client/admin/health/cluster-health.ts';
 import {
   countStates,
@@ -9,7 +10,6 @@ import {
   topicHealth,
 } from '../../core/client/admin/health/partition-health.ts';
 import type { PartitionHealth } from '../../core/client/admin/operation-types.ts';
-import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { didYouMean } from '../../core/platform/text/nearest.ts';
 import { surveyChange } from '../alter/survey.ts';
 import { validateChange } from '../alter/validate.ts';

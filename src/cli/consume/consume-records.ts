@@ -1,5 +1,5 @@
-import { type EndGoal, EndWatch } from '../../core/client/consumer/end-watch.ts';
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
+import { type EndGoal, EndWatch } from '../../core/client/consumer/end-watch.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 
 /** The printable bytes of a key or value: the raw bytes, or JSON if it was decoded with a schema. */

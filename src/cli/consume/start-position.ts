@@ -1,5 +1,5 @@
-import type { LogEnds, LogPosition } from '../../core/client/admin/log-position.ts';
 import type { PartitionOffset, TopicPartition } from '../../client/node.ts';
+import type { LogEnds, LogPosition } from '../../core/client/admin/log-position.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
 

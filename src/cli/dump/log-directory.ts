@@ -1,7 +1,10 @@
 /** Reads the partitions and the checkpoint in a node's `log/` directory without modifying them. */
 
 import type { Disk } from '../../core/platform/ports.ts';
-import { decodeOffsets, type OffsetsCheckpoint } from '../../core/storage/log/checkpoints/checkpoint-format.ts';
+import {
+  decodeOffsets,
+  type OffsetsCheckpoint,
+} from '../../core/storage/log/checkpoints/checkpoint-format.ts';
 import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
 import { FilePool } from '../../core/storage/log/files/file-pool.ts';
 import { LogFiles } from '../../core/storage/log/files/log-files.ts';

@@ -4,14 +4,14 @@
  * with the topic name.
  */
 
-import { USER_PREFIX } from '../../mirrors/metadata/followed-items.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { decodeSnapshotRecords } from '../../core/cluster/metadata/snapshot.ts';
 import type { WalRecord } from '../../core/cluster/raft/wal-format.ts';
-import { METADATA_FORMAT } from '../../node/metadata.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { HIDDEN } from '../../core/platform/text/passwords.ts';
+import { USER_PREFIX } from '../../mirrors/metadata/followed-items.ts';
+import { METADATA_FORMAT } from '../../node/metadata.ts';
 import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';
 

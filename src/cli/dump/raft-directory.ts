@@ -12,10 +12,10 @@ import {
 import type { Entry } from '../../core/cluster/raft/types.ts';
 import { decodeFrame, isTornFrame, type WalRecord } from '../../core/cluster/raft/wal-format.ts';
 import { walName, walSequences } from '../../core/cluster/raft/wal-recovery.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../node/metadata.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Disk } from '../../core/platform/ports.ts';
 import { readIfExists } from '../../core/storage/log/files/file-helpers.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../node/metadata.ts';
 import { isMissing, readOnlyDisk } from './read-only-disk.ts';
 
 export interface ReadSnapshot {

@@ -1,8 +1,16 @@
 /** Runs the subcommands of `odradek mirror`, and prints their results. */
 
 import { hostname } from 'node:os';
-import { mirrorStatusOf } from '../../mirrors/client/mirrors.ts';
+import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
 import type { MirrorStatus } from '../../core/client/admin/operation-types.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
+import { createLogger } from '../../core/platform/logging/logger.ts';
+import type { Logger } from '../../core/platform/ports.ts';
+import { collectLessOften } from '../../core/platform/process/v8-flags.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { mirrorStatusOf } from '../../mirrors/client/mirrors.ts';
+import { MIRROR_STATE, type MirrorsDescription } from '../../mirrors/protocol/messages/mirror.ts';
 import type { PromotedTopic } from '../../mirrors/runner/choice.ts';
 import type { SchemaOptions } from '../../mirrors/runner/migration-checks.ts';
 import { describeMirrors, reportFailure, runMirror } from '../../mirrors/runner/mirror.ts';
@@ -19,14 +27,6 @@ import {
 } from '../../mirrors/runner/settings.ts';
 import { STANDBY_DEFAULTS } from '../../mirrors/runner/standby/follower.ts';
 import { verifyMigration, verify as verifyTopics } from '../../mirrors/runner/verify.ts';
-import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
-import { asError } from '../../core/platform/as-error.ts';
-import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
-import { createLogger } from '../../core/platform/logging/logger.ts';
-import type { Logger } from '../../core/platform/ports.ts';
-import { collectLessOften } from '../../core/platform/process/v8-flags.ts';
-import { printable } from '../../core/platform/text/printable.ts';
-import { MIRROR_STATE, type MirrorsDescription } from '../../mirrors/protocol/messages/mirror.ts';
 import { ProgressLine } from '../backup/progress-line.ts';
 import { overridesOf, withConfigFile, withHealthCheck } from '../connector.ts';
 import { interruption } from '../interrupt.ts';

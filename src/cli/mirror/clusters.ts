@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs';
 import { Odradek } from '../../client/node.ts';
 import { addressesOf } from '../../core/client/options.ts';
-import { kafkaSource } from '../../mirrors/runner/kafka-source.ts';
-import { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { textOf } from '../../core/platform/text/text-encoding.ts';
+import { kafkaSource } from '../../mirrors/runner/kafka-source.ts';
+import { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
 import { withConnection } from '../connection.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';

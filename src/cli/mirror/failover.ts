@@ -1,9 +1,9 @@
 /** Runs `odradek mirror reverse`, and prints what it and the forced promotion of a standby have removed. */
 
+import { printable } from '../../core/platform/text/printable.ts';
 import type { Failover, Promotion } from '../../mirrors/runner/choice.ts';
 import type { SavedRecords, SaveOptions } from '../../mirrors/runner/diverged-records.ts';
 import { type Reversal, reverse } from '../../mirrors/runner/reverse.ts';
-import { printable } from '../../core/platform/text/printable.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { type SourceOptions, withClusters } from './clusters.ts';

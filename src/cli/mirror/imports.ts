@@ -1,9 +1,9 @@
 /** Runs `odradek mirror copy-schemas` and `copy-acls`, which copy once what `mirror run` does not. */
 
+import { printable } from '../../core/platform/text/printable.ts';
 import { importAcls } from '../../mirrors/runner/acl-import.ts';
 import { RemoteRegistry } from '../../mirrors/runner/remote-registry.ts';
 import { importSchemas } from '../../mirrors/runner/schema-import.ts';
-import { printable } from '../../core/platform/text/printable.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { registryUrl } from '../schema-values.ts';

@@ -1,11 +1,11 @@
 /** Prints the state of standbys, and runs `odradek mirror recover` and `odradek mirror retire`. */
 
 import type { MirrorStatus } from '../../core/client/admin/operation-types.ts';
-import { isHolding } from '../../mirrors/metadata/sections/standbys.ts';
-import type { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
 import { printable } from '../../core/platform/text/printable.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { isHolding } from '../../mirrors/metadata/sections/standbys.ts';
 import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../mirrors/protocol/messages/standby.ts';
+import type { RemoteCluster } from '../../mirrors/runner/remote-cluster.ts';
 import { say, sayJson } from '../output.ts';
 import { withTarget } from './clusters.ts';
 

@@ -1,8 +1,8 @@
 /** The parts of `odradek mirror promote` that belong to a planned switch: its report, and `--cancel`. */
 
+import { asError } from '../../core/platform/as-error.ts';
 import type { SwitchReport } from '../../mirrors/runner/choice.ts';
 import { cancelSwitch } from '../../mirrors/runner/switch.ts';
-import { asError } from '../../core/platform/as-error.ts';
 import { NO_RESPONSE } from '../connection.ts';
 import { note, say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';

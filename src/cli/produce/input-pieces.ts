@@ -1,7 +1,12 @@
 /** Splits the input into records: by line, by a custom delimiter, or not at all. */
 
 import { isUtf8 } from 'node:buffer';
-import { TEXT_ENCODINGS, type TextEncoding, unmarked, utf8Of } from '../../core/platform/text/text-encoding.ts';
+import {
+  TEXT_ENCODINGS,
+  type TextEncoding,
+  unmarked,
+  utf8Of,
+} from '../../core/platform/text/text-encoding.ts';
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
 import { UsageError } from '../run.ts';

@@ -1,6 +1,6 @@
 import type { JobPriority } from '../../client/node.ts';
-import { PRIORITIES } from '../../queues/client/names.ts';
 import { printable } from '../../core/platform/text/printable.ts';
+import { PRIORITIES } from '../../queues/client/names.ts';
 import { command } from '../command.ts';
 import { flag, int, keyValues, parsed, repeated, required, text } from '../options.ts';
 import { say, sayJson } from '../output.ts';

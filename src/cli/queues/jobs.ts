@@ -1,8 +1,8 @@
-import { stringifyExact } from '../../core/client/exact-json.ts';
 import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import { printable, printableJson, printableLines } from '../../core/platform/text/printable.ts';
 import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { lastStackOf, nameOf, withoutLog } from '../../queues/client/tracking/job-details.ts';
-import { printable, printableJson, printableLines } from '../../core/platform/text/printable.ts';
 import { printJson } from '../../values/json.ts';
 import { command } from '../command.ts';
 import { flag, required } from '../options.ts';

@@ -1,11 +1,11 @@
 /** The argument and the output formats that the `odradek queues` commands share. */
 
-import { stringifyExact } from '../../core/client/exact-json.ts';
 import type { Admin, JobRecord, Odradek } from '../../client/node.ts';
-import { displayQueueName, parseQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
 import { bytes } from '../../core/client/serde.ts';
 import { EDITION } from '../../core/platform/editions.ts';
 import { parseDuration } from '../../core/platform/time/duration.ts';
+import { displayQueueName, parseQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { type CommonOptions, commandEdition, int, parsed, required } from '../options.ts';
 import { note } from '../output.ts';

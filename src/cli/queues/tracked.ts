@@ -1,7 +1,7 @@
-import { stringifyExact } from '../../core/client/exact-json.ts';
 import type { JobRecord, JobState } from '../../client/node.ts';
-import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
 import { printableJson } from '../../core/platform/text/printable.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { JOB_STATES } from '../../queues/protocol/messages/list-jobs.ts';
 import { command } from '../command.ts';
 import { optionalFlag } from '../options.ts';

@@ -1,8 +1,8 @@
 /** Formats the plan of `cluster scale` and `cluster remove`. */
 
+import type { PlannedReassignment } from '../../client/node.ts';
 import { toReassignment } from '../../core/client/admin/rebalance/placement.ts';
 import { addTo } from '../../core/client/grouping.ts';
-import type { PlannedReassignment } from '../../client/node.ts';
 import type { ClusterState } from '../../core/protocol/scaling/cluster-state.ts';
 import type { PlacedPartition } from '../../core/protocol/scaling/layout.ts';
 import { afterMoves } from '../../core/protocol/scaling/plan.ts';

@@ -1,6 +1,10 @@
 import type { Admin } from '../../client/admin/admin.ts';
 import type { Host } from '../../core/protocol/scaling/layout.ts';
-import { DEFAULT_BYTES_PER_SEC, type Goal, hasDefaultThrottle } from '../../core/protocol/scaling/operation.ts';
+import {
+  DEFAULT_BYTES_PER_SEC,
+  type Goal,
+  hasDefaultThrottle,
+} from '../../core/protocol/scaling/operation.ts';
 import { COPY_RATE } from '../execute-reassignments.ts';
 import { note } from '../output.ts';
 

@@ -1,8 +1,5 @@
 /** The exported admin client: `CoreAdmin` with the calls for queues, share groups, streams, mirrors and backups. */
 
-import type { Cluster } from '../../core/client/cluster/cluster.ts';
-import type { PartitionOffset } from '../../core/client/consumer/options.ts';
-import type { CallbackOptions, CallOptions } from '../../core/client/waiting.ts';
 import { listOf } from '../../core/client/admin/arguments.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { CoreAdmin } from '../../core/client/admin/core-admin.ts';
@@ -13,6 +10,10 @@ import type {
   StreamsGroupDescription,
   StreamsReset,
 } from '../../core/client/admin/operation-types.ts';
+import type { AdminOptions, DescribeOptions } from '../../core/client/admin/types.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import type { PartitionOffset } from '../../core/client/consumer/options.ts';
+import type { CallbackOptions, CallOptions } from '../../core/client/waiting.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from '../../queues/client/admin/job-control-types.ts';
 import type { JobPage, ListJobsOptions } from '../../queues/client/admin/job-types.ts';
 import type { ListQueueKeysOptions, QueueKeys } from '../../queues/client/admin/keys.ts';
@@ -24,7 +25,6 @@ import type {
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
 } from '../../queues/client/admin/types.ts';
-import type { AdminOptions, DescribeOptions } from '../../core/client/admin/types.ts';
 
 const operations = () => import('./operations.ts');
 const queues = () => import('../../queues/client/admin/queues.ts');

@@ -3,17 +3,22 @@
  * in a separate chunk.
  */
 
-import type { PartitionOffset } from '../../core/client/consumer/options.ts';
 import type { AdminCalls } from '../../core/client/admin/calls.ts';
 import type { ShareGroupOffset } from '../../core/client/admin/operation-types.ts';
 import type { AdminRequests, OtherGroups } from '../../core/client/admin/requests.ts';
+import type { PartitionOffset } from '../../core/client/consumer/options.ts';
 import { findShareGroup } from '../../queues/client/admin/share-groups.ts';
 import { metadataOfMovedOffset } from '../../streams/admin/streams-semantics.ts';
 
 export { describeBackups } from '../../backups/client/backups.ts';
 export * from '../../core/client/admin/core-operations.ts';
 export { describeMirrors } from '../../mirrors/client/mirrors.ts';
-export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from '../../queues/client/admin/share-groups.ts';
+export {
+  alterShareOffsets,
+  deleteShareOffsets,
+  fetchShareOffsets,
+  findShareGroup,
+} from '../../queues/client/admin/share-groups.ts';
 export { describeStreamsGroup, resetStreamsGroup } from '../../streams/admin/streams-groups.ts';
 
 interface ShareRequests {

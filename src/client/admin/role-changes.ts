@@ -1,14 +1,15 @@
 /** Lists, grants and revokes roles, for the CLI and the console. */
 
+import { createAcls, deleteAcls, entriesIn, filterOf } from '../../core/client/admin/acls.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
+import type { AclEntry } from '../../core/client/admin/types.ts';
+import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { OPERATION, PATTERN, RESOURCE } from '../../core/protocol/access/access.ts';
 import { callPermissionsOf } from '../../core/protocol/access/roles.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
 import { AlterRole } from '../../core/protocol/messages/alter-role.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../core/protocol/messages/describe-acls.ts';
-import type { Cluster } from '../../core/client/cluster/cluster.ts';
-import { createAcls, deleteAcls, entriesIn, filterOf } from '../../core/client/admin/acls.ts';
-import { AdminCalls } from '../../core/client/admin/calls.ts';
 import {
   entriesOf,
   type Grant,
@@ -18,7 +19,6 @@ import {
   revocationOf,
   storedGrantOf,
 } from './roles.ts';
-import type { AclEntry } from '../../core/client/admin/types.ts';
 
 export interface AccessListing {
   /** The ACL entries, and the markers of the roles. */

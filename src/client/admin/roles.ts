@@ -3,6 +3,7 @@
  * because the prefix `mail.` would also open the queue `mail.eu`.
  */
 
+import type { AclEntry, AclOperation } from '../../core/client/admin/types.ts';
 import { CLUSTER_NAME, WILDCARD } from '../../core/protocol/access/access.ts';
 import {
   callPermissionsOf,
@@ -10,7 +11,6 @@ import {
   parseMarkerName,
   type StoredGrant,
 } from '../../core/protocol/access/roles.ts';
-import { DIVERGED_PREFIX } from '../../mirrors/protocol/messages/rewind.ts';
 import { progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 import {
@@ -21,9 +21,9 @@ import {
   topicOf,
 } from '../../core/protocol/topics/nest-names.ts';
 import { topicNameProblem } from '../../core/protocol/topics/topic-name.ts';
+import { DIVERGED_PREFIX } from '../../mirrors/protocol/messages/rewind.ts';
 import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../../queues/client/names.ts';
 import { semanticsTopicOf } from '../../streams/admin/streams-semantics.ts';
-import type { AclEntry, AclOperation } from '../../core/client/admin/types.ts';
 
 /** The options of a grant that list names. */
 export const LIST_OPTIONS = [

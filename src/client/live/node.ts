@@ -1,13 +1,13 @@
 /** The entry point `odradek/live` for Node.js, so that the code of a page also runs in tests and on servers. */
 
+import { silentLogger } from '../../core/client/cluster/rpc.ts';
+import { splitTls, type TlsOptions } from '../../core/client/tls.ts';
 import { nodeRandom } from '../../core/platform/crypto/random.ts';
 import type { EditionOption } from '../../core/platform/editions.ts';
 import { captureContext } from '../../core/platform/process/async-context.ts';
 import { nodeClock } from '../../core/platform/time/clock.ts';
 import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { nodeCodecs } from '../../core/protocol/codecs/native.ts';
-import { silentLogger } from '../../core/client/cluster/rpc.ts';
-import { splitTls, type TlsOptions } from '../../core/client/tls.ts';
 import { LiveClient, type LiveOptions } from '../../live/client/live-client.ts';
 
 export * from '../../live/client/live-client.ts';

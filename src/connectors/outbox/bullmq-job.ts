@@ -1,10 +1,18 @@
 /** Validates and builds a job as BullMQ's `Queue.add` does, without that package. */
 
-import { between, knownOptions, object, ofType, orNull, type Rule, rule } from '../../core/client/option-rules.ts';
-import { trackedId } from '../../queues/client/adding/job-options.ts';
+import {
+  between,
+  knownOptions,
+  object,
+  ofType,
+  orNull,
+  type Rule,
+  rule,
+} from '../../core/client/option-rules.ts';
+import { utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
 import { newJobOf, numberOf } from '../../integrations/bullmq/jobs.ts';
 import { queueNameOf } from '../../integrations/bullmq/names.ts';
-import { utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
+import { trackedId } from '../../queues/client/adding/job-options.ts';
 import type { NewJob } from '../../queues/protocol/job-calls.ts';
 import type { BullMqJobOptions } from './bullmq-types.ts';
 

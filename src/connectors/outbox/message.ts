@@ -1,5 +1,7 @@
 /** Parses an outbox message. Any database role can write one, so nothing in it is trusted. */
 
+import { string } from '../../core/client/serde.ts';
+import { asError } from '../../core/platform/as-error.ts';
 import type { JobOptions } from '../../queues/client/adding/add-types.ts';
 import {
   checkOptions,
@@ -10,8 +12,6 @@ import {
   timingOf,
   trackedId,
 } from '../../queues/client/adding/job-options.ts';
-import { string } from '../../core/client/serde.ts';
-import { asError } from '../../core/platform/as-error.ts';
 import type { NewJob } from '../../queues/protocol/job-calls.ts';
 import { bytesOfBase64 } from '../../values/base64.ts';
 import { ValueError } from '../../values/errors.ts';

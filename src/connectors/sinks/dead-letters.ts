@@ -1,9 +1,9 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
+import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
 import { lineageOf } from '../../core/client/cluster/lineage.ts';
 import { ensureTopic } from '../../core/client/ensure-topic.ts';
 import { hasCode, sendFitted } from '../../core/client/fitted-send.ts';
-import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
 import { DEAD_LETTERS_PREFIX } from '../../core/client/sink-commits.ts';
 import { nodeRandom } from '../../core/platform/crypto/random.ts';
 import type { Logger, Meter } from '../../core/platform/ports.ts';

@@ -1,7 +1,7 @@
 /** Decodes the keys and values of records into the typed value model. */
 
-import type { JsonContext } from '../../core/client/json-options.ts';
 import { text } from '../../client/node.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { ValueError } from '../../values/errors.ts';
 import { parseJson } from '../../values/json.ts';

@@ -3,8 +3,8 @@
  * is dropped, and say nothing about another server. The partitions of a topic share each check.
  */
 
-import { hasCode } from '../../core/client/fitted-send.ts';
 import type { Consumer, Odradek } from '../../client/node.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
 import { isSinkCommit, showsWrite, withoutPause } from '../../core/client/sink-commits.ts';
 import { hasLostKeys } from '../runtime/topic-offsets.ts';
 import type { AssignedPartition } from './assigned-partition.ts';

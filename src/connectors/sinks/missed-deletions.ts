@@ -4,11 +4,11 @@
  * may own the rows that the topic lacks.
  */
 
+import type { TopicPartition } from '../../client/node.ts';
 import { missedDeletionsOf } from '../../core/client/admin/missed-deletions.ts';
 import type { MissedDeletions } from '../../core/client/admin/operation-types.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { compactionProgressOf } from '../../core/client/cluster/compaction-progress.ts';
-import type { TopicPartition } from '../../client/node.ts';
 import { SINK_COMMIT } from '../../core/client/sink-commits.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { AlterMissedDeletions } from '../../core/protocol/messages/missed-deletions.ts';

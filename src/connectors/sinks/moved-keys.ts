@@ -4,8 +4,8 @@
  * that is outside the current partition of its key, it therefore reads the later tombstones of the whole topic.
  */
 
-import { hasCode } from '../../core/client/fitted-send.ts';
 import type { Consumer, Odradek } from '../../client/node.ts';
+import { hasCode } from '../../core/client/fitted-send.ts';
 import type { PolledRecord } from '../../core/client/task-loop.ts';
 import type { Logger } from '../../core/platform/ports.ts';
 import { nodeClock } from '../../core/platform/time/clock.ts';

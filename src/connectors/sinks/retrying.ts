@@ -1,5 +1,5 @@
-import { mustRejoin } from '../../core/client/errors.ts';
 import { ClientError } from '../../client/node.ts';
+import { mustRejoin } from '../../core/client/errors.ts';
 import { asError, isError } from '../../core/platform/as-error.ts';
 import { nodeClock } from '../../core/platform/time/clock.ts';
 import { backoffMs, retry } from '../../core/platform/time/retry.ts';

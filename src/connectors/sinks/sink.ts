@@ -11,9 +11,9 @@
  * - rewound (`isRewound`): the destination has lost its data, so the partition starts again before the next poll.
  */
 
+import { ClientError, type Odradek, type TopicPartition } from '../../client/node.ts';
 import { lineageOf } from '../../core/client/cluster/lineage.ts';
 import { isRetriable } from '../../core/client/errors.ts';
-import { ClientError, type Odradek, type TopicPartition } from '../../client/node.ts';
 import {
   DEFERRED_PREFIX,
   FAILURE_PREFIX,

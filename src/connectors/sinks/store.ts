@@ -1,7 +1,7 @@
 /** The interface between a sink (`sink.ts`, `partition-writer.ts`) and a destination. */
 
-import type { JsonContext } from '../../core/client/json-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../../client/node.ts';
+import type { JsonContext } from '../../core/client/json-options.ts';
 import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
 import type { Decoded } from '../../schemas/serdes/typed.ts';
 import type { Typed } from '../../values/type.ts';

@@ -1,10 +1,10 @@
 /** Defines and validates the configuration of a source. docs/reference/sources.md is generated from it. */
 
 import * as z from 'zod';
-import { checkQueueName } from '../../queues/client/names.ts';
-import { queueOf } from '../../integrations/bullmq/names.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { withEdition } from '../../core/platform/editions.ts';
+import { queueOf } from '../../integrations/bullmq/names.ts';
+import { checkQueueName } from '../../queues/client/names.ts';
 import {
   DEFAULT_PREFIX,
   DESTINATION_CHOICE,

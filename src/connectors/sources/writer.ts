@@ -1,7 +1,7 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
-import { lineageOf } from '../../core/client/cluster/lineage.ts';
 import type { Odradek, TransactionalProducer } from '../../client/node.ts';
+import { lineageOf } from '../../core/client/cluster/lineage.ts';
 import type { Delivery } from '../../core/client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../core/client/producer/record.ts';
 import type { Serializer, TextOrBytes } from '../../core/client/serde.ts';
@@ -11,9 +11,9 @@ import { nodeClock } from '../../core/platform/time/clock.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import { PROGRESS_CONFIGS, progressTopicOf } from '../../core/protocol/reading/progress.ts';
 import { type RecordHeader, sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import { SOURCE_HISTORY_MS, SOURCE_MESSAGE_BYTES_MAX } from '../../core/protocol/topics/source-topics.ts';
 import { ValueError } from '../../values/errors.ts';
 import type { JobMessage } from '../outbox/message.ts';

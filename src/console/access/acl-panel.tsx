@@ -1,8 +1,8 @@
 import { useEffect, useState } from 'preact/hooks';
 import { listAccess, revokeRole } from '../../client/admin/role-changes.ts';
 import { type Grant, grantIn, revocationOf } from '../../client/admin/roles.ts';
-import { unmatchedAcls } from '../../core/client/admin/sessions.ts';
 import type { AclEntry, KafkaError } from '../../client/index.ts';
+import { unmatchedAcls } from '../../core/client/admin/sessions.ts';
 import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';

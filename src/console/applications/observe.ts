@@ -2,8 +2,8 @@
 
 import { LOCK_KEY, MARKS_TOPIC, type MarkedPart } from '../../app/apply/mark.ts';
 import type { Admin, OdradekClient } from '../../client/index.ts';
-import { string } from '../../core/client/serde.ts';
 import { listConnectors } from '../../connectors/runtime/list/list.ts';
+import { string } from '../../core/client/serde.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { deadLetterTopicOf, type Observed, type Readings, stateTopicOf } from './status.ts';
 

@@ -1,5 +1,9 @@
 import { queryBrokers, versionOf } from '../../core/client/admin/health/cluster-health.ts';
-import { clockOf, differingSettingsIn, disagreementsOf } from '../../core/client/admin/health/disagreements.ts';
+import {
+  clockOf,
+  differingSettingsIn,
+  disagreementsOf,
+} from '../../core/client/admin/health/disagreements.ts';
 import { OVERDUE_ERASURES } from '../../core/protocol/messages/describe-configs.ts';
 import { Feed } from '../feed.ts';
 import { admin } from '../session.ts';

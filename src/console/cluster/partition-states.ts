@@ -1,8 +1,11 @@
 /** Classifies partitions as `odradek cluster describe` does, so that the console and the CLI show the same counts. */
 
-import { partitionState, type ReassignmentsByPartition } from '../../core/client/admin/health/partition-health.ts';
-import type { PartitionState } from '../../core/client/admin/operation-types.ts';
 import type { TopicDescription } from '../../client/index.ts';
+import {
+  partitionState,
+  type ReassignmentsByPartition,
+} from '../../core/client/admin/health/partition-health.ts';
+import type { PartitionState } from '../../core/client/admin/operation-types.ts';
 import { partitionName } from '../../core/client/topic-partition.ts';
 
 /** What the state of a partition depends on, apart from its description. */

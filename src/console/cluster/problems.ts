@@ -1,12 +1,12 @@
 /** Detects cluster problems, and describes each one with a suggested fix. */
 
-import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import type {
   ClusterDescription,
   LogDirDescription,
   QuorumDescription,
   TopicDescription,
 } from '../../client/index.ts';
+import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import { addressText } from '../../core/platform/text/address.ts';
 import { votersLost } from '../../core/protocol/recovery/voter-states.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';

@@ -1,5 +1,5 @@
-import { groupLag } from '../../core/client/admin/group-lag.ts';
 import type { GroupListing, TopicPartition } from '../../client/index.ts';
+import { groupLag } from '../../core/client/admin/group-lag.ts';
 import { ends } from '../cluster/history.ts';
 import { Feed, pollIntervalFor } from '../feed.ts';
 import { admin } from '../session.ts';

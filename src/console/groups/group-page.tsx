@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'preact/hooks';
-import type { PartitionLag } from '../../core/client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
+import type { PartitionLag } from '../../core/client/admin/operation-types.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { allows } from '../permissions.ts';

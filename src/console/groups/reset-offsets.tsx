@@ -1,6 +1,10 @@
 import { useState } from 'preact/hooks';
-import type { OffsetChange, OffsetResetTarget, PartitionLag } from '../../core/client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
+import type {
+  OffsetChange,
+  OffsetResetTarget,
+  PartitionLag,
+} from '../../core/client/admin/operation-types.ts';
 import { inputTime } from '../records/start.ts';
 import { admin } from '../session.ts';
 import { count, counted } from '../text/format.ts';

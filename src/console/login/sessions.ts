@@ -1,7 +1,7 @@
 /** Exchanges a password or token for a console session, and ends it. */
 
-import { AdminCalls } from '../../core/client/admin/calls.ts';
 import type { Odradek } from '../../client/browser.ts';
+import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { javascriptDigests } from '../../core/platform/crypto/sha256.ts';
 import { scramCredential } from '../../core/protocol/access/scram.ts';
 import type { Api } from '../../core/protocol/api.ts';

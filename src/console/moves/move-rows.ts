@@ -1,12 +1,12 @@
 /** Derives the progress of the moves from the sizes of their replicas. */
 
-import type { ReplicaLogs } from '../../core/client/admin/health/partition-health.ts';
 import type {
   ClusterOperation,
   OngoingReassignment,
   PartitionDescription,
   TopicDescription,
 } from '../../client/index.ts';
+import type { ReplicaLogs } from '../../core/client/admin/health/partition-health.ts';
 import { partitionName } from '../../core/client/topic-partition.ts';
 import type { NodeRow } from '../cluster/node-rows.ts';
 

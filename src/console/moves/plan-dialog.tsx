@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
-import { singleCopyWarning } from '../../core/client/admin/rebalance/single-copies.ts';
 import type {
   ClusterOperationGoal,
   ClusterOperationMove,
   ClusterOperationPlan,
   NewReassignment,
 } from '../../client/index.ts';
+import { singleCopyWarning } from '../../core/client/admin/rebalance/single-copies.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import { DISK_PERCENT_MAX } from '../../core/protocol/scaling/operation.ts';
 import { nodes, quorum } from '../feeds.ts';

@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
 import type { JobPriority } from '../../client/index.ts';
+import { printable } from '../../core/platform/text/printable.ts';
 import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { PRIORITIES } from '../../queues/client/names.ts';
-import { printable } from '../../core/platform/text/printable.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 import type { TabProps } from './queue-access.ts';

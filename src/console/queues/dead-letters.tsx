@@ -1,7 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { DeadLetter } from '../../client/index.ts';
-import { queueTopicNames } from '../../queues/client/names.ts';
 import { printable } from '../../core/platform/text/printable.ts';
+import { queueTopicNames } from '../../queues/client/names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { allows } from '../permissions.ts';

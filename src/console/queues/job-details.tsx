@@ -3,8 +3,8 @@
 import { useState } from 'preact/hooks';
 import { stringifyExact } from '../../core/client/exact-json.ts';
 import { printableLines } from '../../core/platform/text/printable.ts';
-import { STACKS_HEADER } from '../../queues/protocol/job-tracking.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { STACKS_HEADER } from '../../queues/protocol/job-tracking.ts';
 import { Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 

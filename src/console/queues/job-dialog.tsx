@@ -1,9 +1,9 @@
 import { useMemo, useState } from 'preact/hooks';
-import { parsePosition } from '../../queues/client/admin/dead-letter-records.ts';
 import type { DeadLetter, FoundJob, JobRecord, JobState } from '../../client/index.ts';
+import { printable } from '../../core/platform/text/printable.ts';
+import { parsePosition } from '../../queues/client/admin/dead-letter-records.ts';
 import { queueTopicNames } from '../../queues/client/names.ts';
 import { lastStackOf, nameOf, withoutLog } from '../../queues/client/tracking/job-details.ts';
-import { printable } from '../../core/platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { RecordDialog } from '../records/record-dialog.tsx';
 import { admin } from '../session.ts';

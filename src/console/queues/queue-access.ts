@@ -2,8 +2,8 @@
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import type { Queue, QueueDescription } from '../../client/index.ts';
-import { type QueueTopicNames, queueTopicNames } from '../../queues/client/names.ts';
 import { bytes } from '../../core/client/serde.ts';
+import { type QueueTopicNames, queueTopicNames } from '../../queues/client/names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
 import { allows } from '../permissions.ts';

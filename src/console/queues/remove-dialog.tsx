@@ -1,7 +1,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { DeadLetter, QueueDescription } from '../../client/index.ts';
-import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { printable } from '../../core/platform/text/printable.ts';
+import { displayQueueName } from '../../queues/client/bullmq/bullmq-names.ts';
 import { theClient } from '../session.ts';
 import { count, counted } from '../text/format.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
+import { bytes, type ConsumerRecord, type KafkaError, type TopicPartition } from '../../client/index.ts';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../core/client/admin/log-position.ts';
 import { EndWatch } from '../../core/client/consumer/end-watch.ts';
-import { bytes, type ConsumerRecord, type KafkaError, type TopicPartition } from '../../client/index.ts';
 import { browserTimers } from '../../core/platform/browser.ts';
 import { sleep } from '../../core/platform/time/retry.ts';
 import { admin, theClient } from '../session.ts';

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import type { TopicDescription } from '../../client/index.ts';
+import { acceptLossCommand, isLost } from '../../core/client/admin/health/partition-health.ts';
 import { useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';

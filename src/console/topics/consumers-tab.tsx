@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
-import { totalLag } from '../../core/client/admin/group-lag.ts';
 import type { GroupListing, KafkaError, TopicPartition } from '../../client/index.ts';
+import { totalLag } from '../../core/client/admin/group-lag.ts';
 import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
 import { mapGroups } from '../groups/group-feed.ts';
 import { stateClass } from '../groups/groups-page.tsx';

@@ -1,6 +1,6 @@
+import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
 import { PARTITION_STATES, tierTotals } from '../../core/client/admin/health/partition-health.ts';
 import type { MirrorStatus, PartitionState } from '../../core/client/admin/operation-types.ts';
-import type { ConfigDescription, TopicDescription } from '../../client/index.ts';
 import { countOffsets } from '../../core/protocol/recovery/offset-gaps.ts';
 import { type StateInputs, statesOf } from '../cluster/partition-states.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';

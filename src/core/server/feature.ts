@@ -54,9 +54,7 @@ export interface NodeParts {
   readonly settings: AgreedSettings;
   readonly platform: Platform;
   /** Returns the ports of the platform, with the logger of a component. */
-  ports(
-    component?: LoggerName,
-  ): Pick<Platform, 'clock' | 'timers' | 'random' | 'crash' | 'logger'> & {
+  ports(component?: LoggerName): Pick<Platform, 'clock' | 'timers' | 'random' | 'crash' | 'logger'> & {
     readonly meter: Platform['meter'];
   };
   readonly store: MetadataStore;

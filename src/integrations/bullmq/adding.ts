@@ -1,9 +1,9 @@
 /** The part of a backend that adds jobs and flows. */
 
 import type { JobJson } from 'bullmq';
-import { JOBS_ADDED_MAX } from '../../queues/protocol/messages/job-calls.ts';
 import type { AddResult, NewJob } from '../../queues/protocol/job-calls.ts';
 import { jobKeyOf } from '../../queues/protocol/job-tracking.ts';
+import { JOBS_ADDED_MAX } from '../../queues/protocol/messages/job-calls.ts';
 import { coercedJobOptions } from './coercion.ts';
 import { conflictError } from './errors.ts';
 import { newJobOf } from './jobs.ts';

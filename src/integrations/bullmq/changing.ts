@@ -2,11 +2,11 @@
 
 import type { JobProgress, MinimalJob, RetryOptions } from 'bullmq';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { applicationTimeMs } from '../../core/platform/time/clock.ts';
 import { setQueuePaused } from '../../queues/client/admin/job-control.ts';
 import { QUEUE_LIMITS, removeOtherLimits } from '../../queues/client/admin/limits.ts';
 import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
 import { StatusTopic } from '../../queues/client/tracking/status-topic.ts';
-import { applicationTimeMs } from '../../core/platform/time/clock.ts';
 import type { QueueEvent } from '../../queues/protocol/job-calls.ts';
 import { jobKeyOf, parseJobKey } from '../../queues/protocol/job-tracking.ts';
 import { numberOrNone } from './coercion.ts';

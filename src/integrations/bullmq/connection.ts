@@ -1,15 +1,15 @@
 /** What one of BullMQ's objects has open: a session for each queue that it uses, and its waits. */
 
+import type { OdradekClient } from '../../client/index.ts';
 import { type CloseOptions, closeWithin, warnUnconfirmed } from '../../core/client/close-limit.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
-import type { OdradekClient } from '../../client/index.ts';
-import { ClaimClient, type ClaimSession } from '../../queues/client/claims/claim-client.ts';
 import { onAbort, untilAborted } from '../../core/client/waiting.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Timer } from '../../core/platform/ports.ts';
 import { applicationTimeMs } from '../../core/platform/time/clock.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
+import { ClaimClient, type ClaimSession } from '../../queues/client/claims/claim-client.ts';
 import { statusTopicOf } from '../../queues/protocol/job-tracking.ts';
 import { CallOrder } from './call-order.ts';
 import { connectionClosed } from './errors.ts';

@@ -2,8 +2,8 @@
 
 import type { StreamReadRaw } from 'bullmq';
 import { toBase64 } from '../../core/protocol/access/scram.ts';
-import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
 import type { QueueEvent } from '../../queues/protocol/job-calls.ts';
+import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
 import { connectionClosed } from './errors.ts';
 import type { QueueScope } from './scope.ts';
 

@@ -1,9 +1,9 @@
 /** Applies BullMQ's removals, retries and changes to the jobs of its queue that were added through another API. */
 
+import { ClientError } from '../../core/client/errors.ts';
 import { removeDeadLetters } from '../../queues/client/admin/dead-letters.ts';
 import { inSlices } from '../../queues/client/admin/pages.ts';
 import { TrackedRemoval } from '../../queues/client/admin/tracked-removal.ts';
-import { ClientError } from '../../core/client/errors.ts';
 import { JobConflictError } from '../../queues/client/claims/call-lane.ts';
 import type { Queue } from '../../queues/client/queue.ts';
 import type { JobChanges } from '../../queues/client/tracking/job-record-types.ts';

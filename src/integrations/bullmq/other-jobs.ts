@@ -2,19 +2,19 @@
 
 import type { JobJson } from 'bullmq';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
+import { stringifyExact } from '../../core/client/exact-json.ts';
+import { warnOfDefault } from '../../core/platform/editions.ts';
 import { batchesOf, NO_JOBS, type Pages } from '../../queues/client/admin/pages.ts';
 import { findTopic } from '../../queues/client/admin/partition-reads.ts';
 import { type PlainJob, PlainJobs } from '../../queues/client/admin/plain-jobs.ts';
 import { type StoredJob, StoredJobs } from '../../queues/client/admin/stored-jobs.ts';
-import { stringifyExact } from '../../core/client/exact-json.ts';
 import { foreignTopics } from '../../queues/client/ownership.ts';
 import { lenientText } from '../../queues/client/replies.ts';
 import { nameOf } from '../../queues/client/tracking/job-details.ts';
 import type { JobState } from '../../queues/client/tracking/job-status.ts';
 import { isClaimable } from '../../queues/client/tracking/status-topic.ts';
-import { warnOfDefault } from '../../core/platform/editions.ts';
-import { JOBS_LISTED_MAX } from '../../queues/protocol/messages/list-jobs.ts';
 import type { JobListName } from '../../queues/protocol/job-calls.ts';
+import { JOBS_LISTED_MAX } from '../../queues/protocol/messages/list-jobs.ts';
 import type { Connection } from './connection.ts';
 import { DEFAULT_NAME } from './jobs.ts';
 

@@ -1,12 +1,12 @@
 /** The spans of the client option `tracing`. BullMQ's own option `telemetry` works beside them. */
 
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
-import { lenientText } from '../../queues/client/replies.ts';
 import type { ClientTracer, ConsumerTracer, ProcessSpan } from '../../core/client/tracing.ts';
 import { asError } from '../../core/platform/as-error.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { lenientText } from '../../queues/client/replies.ts';
 import type { ClaimableJobView, NewJob } from '../../queues/protocol/job-calls.ts';
 import { textBytes } from '../../queues/protocol/job-tracking.ts';
-import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 
 const NO_DELIVERY = { delivered() {}, failed() {} };
 

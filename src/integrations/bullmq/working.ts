@@ -10,8 +10,8 @@ import type {
   RetryJobOpts,
 } from 'bullmq';
 import { applicationTimeMs } from '../../core/platform/time/clock.ts';
-import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
 import type { ChangeArgs, Claimed, ClaimRequest } from '../../queues/protocol/job-calls.ts';
+import { JOB_CALL_LIMITS } from '../../queues/protocol/messages/job-calls.ts';
 import type { Changing } from './changing.ts';
 import { claimRequestOf, coercedKeep, type Keep, metricsMinutesOf, stallRuleOf } from './coercion.ts';
 import { failing } from './errors.ts';

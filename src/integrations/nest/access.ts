@@ -1,13 +1,13 @@
 /** Checks that a service has the permissions that it needs, before a message depends on them. */
 
 import type { Admin } from '../../client/admin/admin.ts';
+import type { OdradekClient } from '../../client/index.ts';
 import { ensureTopic } from '../../core/client/ensure-topic.ts';
 import { hasCode } from '../../core/client/fitted-send.ts';
-import type { OdradekClient } from '../../client/index.ts';
-import { queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
 import { principalIn } from '../../core/client/role-advice.ts';
 import { shellWord } from '../../core/platform/text/shell-word.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
 
 /** A permission that a service needs. */
 export interface Grant {

@@ -1,7 +1,5 @@
 import { Logger } from '@nestjs/common';
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
-import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
-import { withLimits } from '../../core/client/limits.ts';
 import {
   ClientError,
   type Deserializer,
@@ -11,8 +9,10 @@ import {
   type Producer,
   type Queue,
 } from '../../client/node.ts';
-import { check, knownOptions, ofType } from '../../core/client/option-rules.ts';
+import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
 import { errorText, errorWithCauses } from '../../core/client/error-report.ts';
+import { withLimits } from '../../core/client/limits.ts';
+import { check, knownOptions, ofType } from '../../core/client/option-rules.ts';
 import { forClient } from '../../core/client/serde.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { EDITION } from '../../core/platform/editions.ts';

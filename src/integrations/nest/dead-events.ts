@@ -6,20 +6,20 @@
  * event that cannot be written is retried after `retryBackoffMs`, and shows in Nest's log and in `checkHealth`.
  */
 
+import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
 import {
   deadLetterOf,
   ensureDeadLetterTopic,
   writeDeadLetter,
 } from '../../core/client/consumer/run/dead-letters.ts';
-import { isUnrecoverable } from '../../core/client/errors.ts';
-import { ClientError, type Deserializer, type Producer } from '../../client/node.ts';
-import { lenientText } from '../../queues/client/replies.ts';
 import { errorWithCauses } from '../../core/client/error-report.ts';
+import { isUnrecoverable } from '../../core/client/errors.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { captureContext } from '../../core/platform/process/async-context.ts';
 import { atMost, backoffMs } from '../../core/platform/time/retry.ts';
 import { nodeTimers } from '../../core/platform/time/timers.ts';
 import { deadEventsOf } from '../../core/protocol/topics/nest-names.ts';
+import { lenientText } from '../../queues/client/replies.ts';
 import type { Grant } from './access.ts';
 import {
   BACKOFF_MS_MAX,

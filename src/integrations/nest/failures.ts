@@ -1,7 +1,7 @@
 /** Converts what a Nest handler throws to the error that a queue expects. It does no I/O. */
 
-import { isUnrecoverable, UnrecoverableError } from '../../core/client/errors.ts';
 import { errorText } from '../../core/client/error-report.ts';
+import { isUnrecoverable, UnrecoverableError } from '../../core/client/errors.ts';
 
 /** Returns the error that decides about a retry. A pattern can have several handlers, and any of them can ask for one. */
 export function failureOf(thrown: readonly unknown[]): Error {

@@ -1,8 +1,8 @@
 /** A health indicator. Its result has the form that `@nestjs/terminus` expects, so it needs no import of it. */
 
-import { withLimits } from '../../core/client/limits.ts';
 import type { OdradekClient } from '../../client/node.ts';
 import { errorWithCauses } from '../../core/client/error-report.ts';
+import { withLimits } from '../../core/client/limits.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { nodeTimers } from '../../core/platform/time/timers.ts';

@@ -3,7 +3,6 @@
  * those of any queue, and never reach another group.
  */
 
-import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
 import {
   ClientError,
   type Job,
@@ -12,9 +11,7 @@ import {
   type Worker,
   type WorkerOptions,
 } from '../../client/node.ts';
-import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
-import { checkOptions } from '../../queues/client/options.ts';
-import { headerText } from '../../queues/client/replies.ts';
+import { ensureTopic, onMissingTopic } from '../../core/client/ensure-topic.ts';
 import { errorWithCauses } from '../../core/client/error-report.ts';
 import { captureContext } from '../../core/platform/process/async-context.ts';
 import { murmur2 } from '../../core/protocol/keys/murmur2.ts';
@@ -23,6 +20,9 @@ import {
   DEAD_LETTER_HEADER_PREFIX,
 } from '../../core/protocol/topics/dead-letter-headers.ts';
 import { inboxOf } from '../../core/protocol/topics/nest-names.ts';
+import { checkQueueName, queueTopicConfigs, queueTopicNames } from '../../queues/client/names.ts';
+import { checkOptions } from '../../queues/client/options.ts';
+import { headerText } from '../../queues/client/replies.ts';
 import { type Grant, readerGrants } from './access.ts';
 import type { EventControl, EventHost, EventRecord, EventTarget } from './event-reader.ts';
 import type { MessageRecord } from './messages.ts';

@@ -1,7 +1,4 @@
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
-import { ensureTopic } from '../../core/client/ensure-topic.ts';
-import { isUnrecoverable } from '../../core/client/errors.ts';
-import { withLimits } from '../../core/client/limits.ts';
 import {
   type Admin,
   ClientError,
@@ -14,8 +11,10 @@ import {
   type Worker,
   type WorkerOptions,
 } from '../../client/node.ts';
+import { ensureTopic } from '../../core/client/ensure-topic.ts';
+import { isUnrecoverable } from '../../core/client/errors.ts';
+import { withLimits } from '../../core/client/limits.ts';
 import { check, knownOptions, ofType } from '../../core/client/option-rules.ts';
-import { headerText } from '../../queues/client/replies.ts';
 import { forClient } from '../../core/client/serde.ts';
 import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
 import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
@@ -23,8 +22,9 @@ import { checkPeer } from '../../core/platform/process/peers.ts';
 import { nodeClock } from '../../core/platform/time/clock.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { nodeTimers } from '../../core/platform/time/timers.ts';
-import { REPLY_ID_HEADER } from '../../queues/protocol/delay-headers.ts';
 import { topicOf } from '../../core/protocol/topics/nest-names.ts';
+import { headerText } from '../../queues/client/replies.ts';
+import { REPLY_ID_HEADER } from '../../queues/protocol/delay-headers.ts';
 import { checkGrants, createReplyTopic, type Needs, readerGrants, replierGrants } from './access.ts';
 import { DeadEvents } from './dead-events.ts';
 import { BACKOFF_MS_MAX, type EventHost, EventReader } from './event-reader.ts';

@@ -12,8 +12,8 @@ import {
 import type { Delivery } from '../../core/client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../core/client/producer/record.ts';
 import { headersOf, isSerialized, recordError } from '../../core/client/producer/record-serializer.ts';
-import { DELAY_HEADER } from '../../queues/protocol/delay-headers.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { DELAY_HEADER } from '../../queues/protocol/delay-headers.ts';
 import {
   contextHeaders,
   extract,

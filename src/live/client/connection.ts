@@ -3,14 +3,6 @@
  * node, the home node, which changes whenever that connection fails. Nothing here sends periodic requests.
  */
 
-import type { ConnectionStep, Random } from '../../core/platform/ports.ts';
-import type { Api, ResponseOf } from '../../core/protocol/api.ts';
-import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
-import { errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
-import { Metadata, type MetadataResponse } from '../../core/protocol/messages/metadata.ts';
-import { Produce } from '../../core/protocol/messages/produce.ts';
-import { Subscribe, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
-import { RpcError } from '../../core/transport/rpc/rpc-error.ts';
 import { compareHistory, extendHistory, NO_HISTORY } from '../../core/client/cluster/history.ts';
 import { NodeDirectory } from '../../core/client/cluster/node-directory.ts';
 import type { PushListener, PushStream } from '../../core/client/cluster/push-streams.ts';
@@ -19,6 +11,14 @@ import type { ClientRuntime, SendOptions } from '../../core/client/cluster/rpc.t
 import { RpcLink, type RpcLinkOptions } from '../../core/client/cluster/rpc-link.ts';
 import { closedError, isRetriable } from '../../core/client/errors.ts';
 import { ChangeSignal } from '../../core/client/waiting.ts';
+import type { ConnectionStep, Random } from '../../core/platform/ports.ts';
+import type { Api, ResponseOf } from '../../core/protocol/api.ts';
+import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
+import { errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { Metadata, type MetadataResponse } from '../../core/protocol/messages/metadata.ts';
+import { Produce } from '../../core/protocol/messages/produce.ts';
+import { Subscribe, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
+import { RpcError } from '../../core/transport/rpc/rpc-error.ts';
 
 /** The upper bound of the first backoff. It spreads the readers of a failed node over this time. */
 const BACKOFF_MS = 1_000;

@@ -1,13 +1,9 @@
 /** The small client of `odradek/live`. A test limits the size of its bundle, so it does not use `cluster/cluster.ts`. */
 
-import { closeOutageMsOf, type WithoutSerde, withEdition } from '../../core/platform/editions.ts';
-import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
-import { setCodecLoader } from '../../core/protocol/codecs/compression.ts';
-import { type RecordInput, sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import type { ClientPorts } from '../../client/index.ts';
 import type { CloseOptions } from '../../core/client/close-limit.ts';
 import type { ConsumerRecord } from '../../core/client/consumer/options.ts';
 import { ClientError, closedError } from '../../core/client/errors.ts';
-import type { ClientPorts } from '../../client/index.ts';
 import { jsonOptions } from '../../core/client/json-options.ts';
 import { checkedLater, editionRule, integer, ofType, type Rules } from '../../core/client/option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslTokenOptions } from '../../core/client/options.ts';
@@ -16,6 +12,10 @@ import { headersOf } from '../../core/client/producer/record-serializer.ts';
 import { type Deserializer, type TextOrBytes, tagOf, textOrBytes } from '../../core/client/serde.ts';
 import { TokenSource } from '../../core/client/token-source.ts';
 import { atMostUntil, bounded, type CallbackOptions, type CallOptions } from '../../core/client/waiting.ts';
+import { closeOutageMsOf, type WithoutSerde, withEdition } from '../../core/platform/editions.ts';
+import { consoleLogger } from '../../core/platform/logging/console-logger.ts';
+import { setCodecLoader } from '../../core/protocol/codecs/compression.ts';
+import { type RecordInput, sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { LiveConnection } from './connection.ts';
 import { type CurrentRecord, type LookupOptions, Lookups } from './lookups.ts';
 import { checkOptions, type DefaultValue, type SubscribeOptions, type TableOptions } from './options.ts';
@@ -23,16 +23,16 @@ import { Subscription } from './subscription.ts';
 import { Table } from './table.ts';
 import { TopicSender } from './topic-sender.ts';
 
-export { KafkaError } from '../../core/protocol/errors/errors.ts';
 export type { CloseOptions } from '../../core/client/close-limit.ts';
 export type { ConsumerRecord } from '../../core/client/consumer/options.ts';
 export { ClientError, DeliveryError } from '../../core/client/errors.ts';
 export type { JsonOptions } from '../../core/client/json-options.ts';
 export type { TokenResult } from '../../core/client/options.ts';
 export type { RecordMetadata } from '../../core/client/producer/record.ts';
-export type { JobState, JobStatus } from '../../queues/client/tracking/job-status.ts';
 export { bytes, type Deserializer, json, type Serializer, string } from '../../core/client/serde.ts';
 export type { CallOptions } from '../../core/client/waiting.ts';
+export { KafkaError } from '../../core/protocol/errors/errors.ts';
+export type { JobState, JobStatus } from '../../queues/client/tracking/job-status.ts';
 export type { CurrentRecord, LookupOptions } from './lookups.ts';
 export type {
   LiveError,

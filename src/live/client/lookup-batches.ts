@@ -1,8 +1,8 @@
 /** Lets the lookups that an application starts together share requests. */
 
+import type { Abortable } from '../../core/client/waiting.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { FoundRecord } from '../../core/protocol/keys/key-lookup.ts';
-import type { Abortable } from '../../core/client/waiting.ts';
 
 export const BATCH_KEYS_MAX = 256;
 const BATCH_BYTES_MAX = 65_536;

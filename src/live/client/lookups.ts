@@ -1,16 +1,29 @@
 /** Reads records by key for `client.get` and `client.getLast`. Any node serves a lookup, so they use the home node. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../core/protocol/keys/key-lookup.ts';
-import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
-import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../core/protocol/messages/lookup-keys.ts';
 import type { ConsumerRecord } from '../../core/client/consumer/options.ts';
 import { ClientError, closedError, DeserializationError, isRetriable } from '../../core/client/errors.ts';
 import type { JsonContext } from '../../core/client/json-options.ts';
-import { check, integer, object, ofType, type Rules, rule, withMethods } from '../../core/client/option-rules.ts';
+import {
+  check,
+  integer,
+  object,
+  ofType,
+  type Rules,
+  rule,
+  withMethods,
+} from '../../core/client/option-rules.ts';
 import { keyForClient, type Serializer, string, type TextOrBytes, tagOf } from '../../core/client/serde.ts';
 import { type Abortable, abortable, bounded, CALL_RULES } from '../../core/client/waiting.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
+import {
+  type FoundRecord,
+  findLast,
+  findNewest,
+  type KeyLookup,
+} from '../../core/protocol/keys/key-lookup.ts';
+import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
+import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../core/protocol/messages/lookup-keys.ts';
 import type { LiveConnection } from './connection.ts';
 import { haveLeft, LookupBatches, type LookupCall } from './lookup-batches.ts';
 import { READ_RULES, type ReadOptions, skipUnreadable, valueDeserializerOf } from './options.ts';

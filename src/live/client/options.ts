@@ -1,8 +1,5 @@
 /** The options of subscriptions and tables, and their validation. */
 
-import { type ByEdition, warnOfDefault } from '../../core/platform/editions.ts';
-import { consoleLogger, warnOnce } from '../../core/platform/logging/console-logger.ts';
-import { FROM, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
 import type { DeserializationPolicy } from '../../core/client/consumer/options.ts';
 import { ClientError, type DeserializationError } from '../../core/client/errors.ts';
 import type { JsonContext } from '../../core/client/json-options.ts';
@@ -18,6 +15,9 @@ import {
   rule,
 } from '../../core/client/option-rules.ts';
 import { type Deserializer, forClient, json, string } from '../../core/client/serde.ts';
+import { type ByEdition, warnOfDefault } from '../../core/platform/editions.ts';
+import { consoleLogger, warnOnce } from '../../core/platform/logging/console-logger.ts';
+import { FROM, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
 
 /** The state of a subscription or table. `closed` is final, and `error` then holds the cause, if any. */
 export type LiveStatus = 'connecting' | 'live' | 'reconnecting' | 'closed';

@@ -3,19 +3,6 @@
  * reconnect, the subscription discards what it has buffered and resumes there, so it neither skips nor repeats.
  */
 
-import { withEdition } from '../../core/platform/editions.ts';
-import { hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
-import { ERROR_CODE, errorFor, type KafkaError } from '../../core/protocol/errors/errors.ts';
-import { RecordBatchError } from '../../core/protocol/errors/record-batch-error.ts';
-import type { PushedPartition } from '../../core/protocol/messages/subscribe.ts';
-import {
-  ATTRIBUTE,
-  type RecordBatchHeader,
-  splitBatches,
-  verifyBatch,
-} from '../../core/protocol/records/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../core/protocol/records/record-decoder.ts';
-import { totalBytes } from '../../core/transport/websocket/ws-fragments.ts';
 import type { History } from '../../core/client/cluster/history.ts';
 import type { PushStream } from '../../core/client/cluster/push-streams.ts';
 import type { ConsumerRecord } from '../../core/client/consumer/options.ts';
@@ -32,6 +19,19 @@ import { type KeyFilter, keyFilterOf } from '../../core/client/key-filter.ts';
 import { isRejectedCredential } from '../../core/client/rejected-credentials.ts';
 import { type Deserializer, keyForClient, string } from '../../core/client/serde.ts';
 import { bounded, type CallOptions } from '../../core/client/waiting.ts';
+import { withEdition } from '../../core/platform/editions.ts';
+import { hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
+import { ERROR_CODE, errorFor, type KafkaError } from '../../core/protocol/errors/errors.ts';
+import { RecordBatchError } from '../../core/protocol/errors/record-batch-error.ts';
+import type { PushedPartition } from '../../core/protocol/messages/subscribe.ts';
+import {
+  ATTRIBUTE,
+  type RecordBatchHeader,
+  splitBatches,
+  verifyBatch,
+} from '../../core/protocol/records/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../core/protocol/records/record-decoder.ts';
+import { totalBytes } from '../../core/transport/websocket/ws-fragments.ts';
 import type { LiveConnection } from './connection.ts';
 import {
   checkOptions,

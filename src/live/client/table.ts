@@ -1,10 +1,10 @@
 /** A live map of a compacted topic. Where a subscription would fail with a gap, a table loads the topic again. */
 
-import { warnOnce } from '../../core/platform/logging/console-logger.ts';
-import type { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { ConsumerRecord } from '../../core/client/consumer/options.ts';
 import { Emitter } from '../../core/client/emitter.ts';
 import { bounded, type CallOptions } from '../../core/client/waiting.ts';
+import { warnOnce } from '../../core/platform/logging/console-logger.ts';
+import type { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { LiveConnection } from './connection.ts';
 import { checkOptions, type LiveError, type LiveStatus, TABLE_RULES, type TableOptions } from './options.ts';
 import { Subscription, type SubscriptionEvents, whenLive } from './subscription.ts';

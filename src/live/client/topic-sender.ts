@@ -3,6 +3,15 @@
  * the full producer's recovery of pipelined batches. Records that arrive meanwhile share the next batches.
  */
 
+import {
+  type ClientError,
+  closedError,
+  DeliveryError,
+  isRetriable,
+  isTokenUnavailable,
+} from '../../core/client/errors.ts';
+import type { RecordMetadata } from '../../core/client/producer/record.ts';
+import { bounded, type CallOptions } from '../../core/client/waiting.ts';
 import type { Explained } from '../../core/protocol/access/denials.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
@@ -10,9 +19,6 @@ import { InitProducerId } from '../../core/protocol/messages/init-producer-id.ts
 import type { MetadataResponse } from '../../core/protocol/messages/metadata.ts';
 import { Produce } from '../../core/protocol/messages/produce.ts';
 import { RecordBatchBuilder, type RecordInput } from '../../core/protocol/records/record-batch-builder.ts';
-import { type ClientError, closedError, DeliveryError, isRetriable, isTokenUnavailable } from '../../core/client/errors.ts';
-import type { RecordMetadata } from '../../core/client/producer/record.ts';
-import { bounded, type CallOptions } from '../../core/client/waiting.ts';
 import type { LiveConnection } from './connection.ts';
 
 const BATCH_BYTES_MAX = 65_536;

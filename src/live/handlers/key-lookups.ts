@@ -2,7 +2,6 @@
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
-import { isStatusTopic } from '../../queues/metadata/queue-topics.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { allOf, andThen, isPromise, type MaybePromise } from '../../core/platform/maybe-promise.ts';
 import { sleep } from '../../core/platform/time/retry.ts';
@@ -14,15 +13,16 @@ import type {
   LookupPage,
   LookupPosition,
 } from '../../core/protocol/messages/lookup-keys.ts';
-import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import { BlamelessError, type EndUserLimiter } from '../../core/security/end-user-limiter.ts';
-import { failedPage } from '../../core/storage/replication/key-reader.ts';
-import { LeaderLookups, type LeaderLookupsOptions } from '../../core/storage/replication/leader-lookups.ts';
-import type { EndUserStatuses } from '../subscriptions/end-user-statuses.ts';
 import type { AccessControl } from '../../core/server/apis/auth/access-control.ts';
 import type { ClientThrottle } from '../../core/server/apis/client-quotas/throttle.ts';
 import type { MetadataCatchUp } from '../../core/server/apis/metadata-catch-up.ts';
 import { isPeer, type RequestContext } from '../../core/server/apis/request-context.ts';
+import { failedPage } from '../../core/storage/replication/key-reader.ts';
+import { LeaderLookups, type LeaderLookupsOptions } from '../../core/storage/replication/leader-lookups.ts';
+import type { JobTracker } from '../../queues/jobs/tracker.ts';
+import { isStatusTopic } from '../../queues/metadata/queue-topics.ts';
+import type { EndUserStatuses } from '../subscriptions/end-user-statuses.ts';
 import { lookupTopic } from './lookup-request.ts';
 
 const RESPONSE_BYTES_MAX = 4 * 2 ** 20;

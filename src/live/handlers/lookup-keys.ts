@@ -6,10 +6,10 @@ import {
   type LookupKeysResponse,
 } from '../../core/protocol/messages/lookup-keys.ts';
 import { type KeyScope, scopeAdvice } from '../../core/security/key-scope.ts';
-import { keyText } from '../subscriptions/filter-index.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { isPeer, type RequestContext } from '../../core/server/apis/request-context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { keyText } from '../subscriptions/filter-index.ts';
 import { checkLookup } from './lookup-request.ts';
 import { permittedFilter } from './subscribe-request.ts';
 

@@ -1,7 +1,6 @@
 /** Validates LookupKeys requests. */
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import type { AwaitedTopic } from '../../queues/metadata/queue-topics.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
 import {
@@ -9,6 +8,7 @@ import {
   LOOKUP_RECORDS_MAX,
   type LookupKeysRequest,
 } from '../../core/protocol/messages/lookup-keys.ts';
+import type { AwaitedTopic } from '../../queues/metadata/queue-topics.ts';
 import { requestedTopic } from './subscribe-request.ts';
 
 const invalid = (message: string) => new KafkaError('INVALID_REQUEST', message);

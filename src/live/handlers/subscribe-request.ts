@@ -2,12 +2,12 @@
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../core/cluster/metadata/offsets-topic.ts';
-import { type AwaitedTopic, awaitedTopic, queueOfStatuses } from '../../queues/metadata/queue-topics.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
 import { FROM, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
 import { hasKeys, type KeyScope } from '../../core/security/key-scope.ts';
+import { type AwaitedTopic, awaitedTopic, queueOfStatuses } from '../../queues/metadata/queue-topics.ts';
 import { type KeyFilter, keyText } from '../subscriptions/filter-index.ts';
 import type { Size } from './subscriber-accounts.ts';
 

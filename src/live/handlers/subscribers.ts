@@ -12,19 +12,18 @@ import { FROM, Subscribe, type SubscribeRequest } from '../../core/protocol/mess
 import type { EndUserLimiter } from '../../core/security/end-user-limiter.ts';
 import { scopeAdvice } from '../../core/security/key-scope.ts';
 import { ANONYMOUS, type Principal, principalText } from '../../core/security/principal.ts';
+import type { AccessControl } from '../../core/server/apis/auth/access-control.ts';
+import type { Authenticator } from '../../core/server/apis/auth/authenticator.ts';
+import type { Audit } from '../../core/server/apis/logging/audit.ts';
+import type { MetadataCatchUp } from '../../core/server/apis/metadata-catch-up.ts';
+import { isApplication, type RequestContext } from '../../core/server/apis/request-context.ts';
+import { continuedRequest, LostPosition } from '../../mirrors/handlers/continued-positions.ts';
 import { Delivery, entryAt } from '../subscriptions/delivery.ts';
 import type { EndUserStatuses } from '../subscriptions/end-user-statuses.ts';
 import { filterId, isEmptyFilter, type KeyFilter } from '../subscriptions/filter-index.ts';
 import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { SubscriptionService } from '../subscriptions/service.ts';
 import type { Outlet, Subscription } from '../subscriptions/subscription.ts';
-import type { AccessControl } from '../../core/server/apis/auth/access-control.ts';
-import type { Authenticator } from '../../core/server/apis/auth/authenticator.ts';
-import type { Audit } from '../../core/server/apis/logging/audit.ts';
-import type { MetadataCatchUp } from '../../core/server/apis/metadata-catch-up.ts';
-import { isApplication, type RequestContext } from '../../core/server/apis/request-context.ts';
-import { type Account, type Size, SubscriberAccounts } from './subscriber-accounts.ts';
-import { continuedRequest, LostPosition } from '../../mirrors/handlers/continued-positions.ts';
 import {
   checkFeatures,
   type OpenRequest,
@@ -34,6 +33,7 @@ import {
   sizeOf,
   withPartitions,
 } from './subscribe-request.ts';
+import { type Account, type Size, SubscriberAccounts } from './subscriber-accounts.ts';
 
 /** Pushing stops at this many unsent bytes on a connection, whatever credit the client has granted. */
 const BUFFERED_BYTES_MAX = { service: 2 * 2 ** 20, endUser: 256 * 2 ** 10 };

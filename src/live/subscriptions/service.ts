@@ -5,10 +5,10 @@
  */
 
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
-import { type AwaitedTopic, isStatusTopic } from '../../queues/metadata/queue-topics.ts';
 import type { Sample, Timer } from '../../core/platform/ports.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { PUSH_KEEPALIVE_MS } from '../../core/protocol/messages/subscribe.ts';
+import { type AwaitedTopic, isStatusTopic } from '../../queues/metadata/queue-topics.ts';
 import { Delivery } from './delivery.ts';
 import type { KeyFilter } from './filter-index.ts';
 import { Leaders, type SubscriptionHost } from './leaders.ts';

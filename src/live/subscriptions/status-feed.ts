@@ -6,7 +6,11 @@
 import { latin1Reader, pooledBytes } from '../../core/platform/node-bytes.ts';
 import { varintBytes, writeVarint } from '../../core/protocol/bytes/varint.ts';
 import type { LookupPage } from '../../core/protocol/messages/lookup-keys.ts';
-import { RECORD_BATCH_HEADER_BYTES, splitBatches, verifyBatch } from '../../core/protocol/records/record-batch.ts';
+import {
+  RECORD_BATCH_HEADER_BYTES,
+  splitBatches,
+  verifyBatch,
+} from '../../core/protocol/records/record-batch.ts';
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import { sealCopy } from './chunk.ts';
 

@@ -1,9 +1,9 @@
 /** The subscriptions of one topic and isolation level on this node, and the feeds of their partitions. */
 
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
-import { type AwaitedTopic, isStatusTopic } from '../../queues/metadata/queue-topics.ts';
 import type { Timers } from '../../core/platform/ports.ts';
 import { FROM, type SubscribeRequest } from '../../core/protocol/messages/subscribe.ts';
+import { type AwaitedTopic, isStatusTopic } from '../../queues/metadata/queue-topics.ts';
 import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, type Position, UNRESOLVED } from './delivery.ts';
 import { Feed, type FeedTopic } from './feed.ts';

@@ -1,5 +1,7 @@
 /** Reads the status of the mirrors that write to the cluster. */
 
+import type { AdminCalls } from '../../core/client/admin/calls.ts';
+import type { MirroredTopicStatus, MirrorStatus } from '../../core/client/admin/operation-types.ts';
 import {
   CUT_NOTE,
   DescribeMirrors,
@@ -11,8 +13,6 @@ import {
   type MirroredTopic,
   type MirrorsDescription,
 } from '../protocol/messages/mirror.ts';
-import type { AdminCalls } from '../../core/client/admin/calls.ts';
-import type { MirroredTopicStatus, MirrorStatus } from '../../core/client/admin/operation-types.ts';
 
 export async function describeMirrors(calls: AdminCalls): Promise<MirrorStatus[]> {
   return mirrorStatusOf(

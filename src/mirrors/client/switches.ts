@@ -1,8 +1,12 @@
 /** Describes the planned switches that have frozen a cluster, for `cluster describe` and the console. */
 
-import { DescribeFreezes, FREEZE_STATE, type FreezeDescription } from '../../core/protocol/messages/freeze.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { bounded } from '../../core/client/waiting.ts';
+import {
+  DescribeFreezes,
+  FREEZE_STATE,
+  type FreezeDescription,
+} from '../../core/protocol/messages/freeze.ts';
 
 export interface SwitchNotice {
   /** False while clients wait for the switch. */

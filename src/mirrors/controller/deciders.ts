@@ -2,23 +2,6 @@
 
 import type { ControllerFeature } from '../../core/cluster/controller/deciders.ts';
 import { decider } from '../../core/cluster/controller/deciders.ts';
-import { alterFreeze, describeFreezes } from './freezes.ts';
-import {
-  describeMirrors,
-  mirrorHeartbeat,
-  mirrorPositions,
-  mirrorTopics,
-  promoteMirror,
-} from './mirrors.ts';
-import { checkNotMoved } from './moved-changes.ts';
-import { reverseMirror, rewindMirror } from './rewinds.ts';
-import {
-  describeHeldCut,
-  retireStandby,
-  sealStandby,
-  storeCut,
-} from './standbys/cuts.ts';
-import { recoverTopic } from './standbys/topics.ts';
 import { AlterFreeze, DescribeFreezes } from '../../core/protocol/messages/freeze.ts';
 import {
   DescribeMirrors,
@@ -35,7 +18,13 @@ import {
   SealStandby,
   StoreStandbyCut,
 } from '../protocol/messages/standby.ts';
+import { alterFreeze, describeFreezes } from './freezes.ts';
 import { sampleFreezes, sampleMirrors } from './metrics.ts';
+import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
+import { checkNotMoved } from './moved-changes.ts';
+import { reverseMirror, rewindMirror } from './rewinds.ts';
+import { describeHeldCut, retireStandby, sealStandby, storeCut } from './standbys/cuts.ts';
+import { recoverTopic } from './standbys/topics.ts';
 
 export const MIRROR_CONTROLLER: ControllerFeature = {
   deciders: (config, topics) => [

@@ -3,6 +3,17 @@
  * promotion: a standby is promoted only after `released`, and a released freeze is not cancelled.
  */
 
+import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
+import { transactionsIn } from '../../core/cluster/metadata/frozen-changes.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../core/cluster/metadata/in-order.ts';
+import { selectsAll } from '../../core/cluster/metadata/name-patterns.ts';
+import {
+  type FreezeImage,
+  freezeOf,
+  redirectOf,
+  storedFreeze,
+} from '../../core/cluster/metadata/sections/freezes.ts';
 import type { RequestOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
@@ -16,12 +27,6 @@ import {
   THAW_BY_FORCE,
 } from '../../core/protocol/messages/freeze.ts';
 import { isRecoveryMirror } from '../protocol/messages/standby.ts';
-import { transactionsIn } from '../../core/cluster/metadata/frozen-changes.ts';
-import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../core/cluster/metadata/in-order.ts';
-import { selectsAll } from '../../core/cluster/metadata/name-patterns.ts';
-import { type FreezeImage, freezeOf, redirectOf, storedFreeze } from '../../core/cluster/metadata/sections/freezes.ts';
-import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
 
 type Request = RequestOf<typeof AlterFreeze>;
 

@@ -1,8 +1,27 @@
 /** Handles the metadata of mirrors: their lease, their topics, the offsets of groups, and promotions. */
 
+import { admitGroup, ORIGINS_MAX } from '../../backups/controller/restores.ts';
+import type { ControllerConfig } from '../../core/cluster/controller/config.ts';
+import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
+import {
+  attempt,
+  type Outcome,
+  unknownPartition,
+  unknownTopic,
+} from '../../core/cluster/controller/responses.ts';
+import { setConfigs } from '../../core/cluster/controller/topics/topic-configs.ts';
+import type { Entropy, Topics } from '../../core/cluster/controller/topics/topics.ts';
+import type { GroupImage, MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../core/cluster/metadata/in-order.ts';
+import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
+import { nextProducerIdAt } from '../../core/cluster/metadata/sections/producer-ids.ts';
 import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
+import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
+import { gapsOf, pastGaps } from '../../core/protocol/recovery/offset-gaps.ts';
+import { raiseFloor } from '../../queues/metadata/job-offsets.ts';
+import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
 import {
   FAILURE_NOTE,
   isLeased,
@@ -17,25 +36,11 @@ import {
   NO_LEASE,
   type PromoteMirror,
 } from '../protocol/messages/mirror.ts';
-import type { TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
-import { gapsOf, pastGaps } from '../../core/protocol/recovery/offset-gaps.ts';
-import type { GroupImage, MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../core/cluster/metadata/in-order.ts';
-import { raiseFloor } from '../../queues/metadata/job-offsets.ts';
-import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
-import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
-import { nextProducerIdAt } from '../../core/cluster/metadata/sections/producer-ids.ts';
-import type { ControllerConfig } from '../../core/cluster/controller/config.ts';
-import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
-import { attempt, type Outcome, unknownPartition, unknownTopic } from '../../core/cluster/controller/responses.ts';
+import { endRedirect } from './freezes.ts';
 import { afterPromotion, describeStandbyCuts, noteHeartbeat } from './standbys/cuts.ts';
 import { clearProgress } from './standbys/groups.ts';
 import { copiesOf } from './standbys/items.ts';
 import { freeName, hiddenCopies } from './standbys/topics.ts';
-import { setConfigs } from '../../core/cluster/controller/topics/topic-configs.ts';
-import type { Entropy, Topics } from '../../core/cluster/controller/topics/topics.ts';
-import { endRedirect } from './freezes.ts';
-import { admitGroup, ORIGINS_MAX } from '../../backups/controller/restores.ts';
 
 /** An unchanged offset is committed again after this time, so that it does not expire on a standby. */
 const RECOMMIT_MS = 3_600_000;

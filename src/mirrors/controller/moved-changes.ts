@@ -1,14 +1,14 @@
 /** Rejects the changes to a former primary that belong to the cluster which has taken over in a planned switch. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { FREEZE_STATE } from '../../core/protocol/messages/freeze.ts';
+import type { Draft } from '../../core/cluster/controller/draft.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { type FreezeImage, freezeError, movedReason } from '../../core/cluster/metadata/sections/freezes.ts';
 import { sessionEndKey } from '../../core/cluster/metadata/session-end-keys.ts';
-import { isSelectedByDefault } from '../metadata/standby-selection.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../../core/cluster/metadata/topic-config.ts';
-import type { Draft } from '../../core/cluster/controller/draft.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FREEZE_STATE } from '../../core/protocol/messages/freeze.ts';
+import { isSelectedByDefault } from '../metadata/standby-selection.ts';
 import { feedersOf, isAdministrator, keptPrincipalsOf } from './standbys/access.ts';
 
 /** A node that has not learned of the move yet still forwards the requests of applications, which must retry. */

@@ -1,21 +1,21 @@
 /** Sets read-only topics back to a cut, and turns the topics of a former primary into copies. */
 
-import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
-import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
-import { FREEZE_STATE } from '../../core/protocol/messages/freeze.ts';
-import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
-import { REVERSING, type ReverseMirror, type RewindMirror } from '../protocol/messages/rewind.ts';
+import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
+import { fenceFetches } from '../../core/cluster/controller/partitions/partition-change.ts';
+import { unknownTopic } from '../../core/cluster/controller/responses.ts';
 import type { MetadataImage, PartitionImage } from '../../core/cluster/metadata/image.ts';
 import { inOrder } from '../../core/cluster/metadata/in-order.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { storedFreeze } from '../../core/cluster/metadata/sections/freezes.ts';
 import { remoteLogIn, rewindOffsetIn } from '../../core/cluster/metadata/sections/remote-logs.ts';
+import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
+import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
+import { FREEZE_STATE } from '../../core/protocol/messages/freeze.ts';
 import { selectsName } from '../metadata/standby-selection.ts';
-import { type Decision, Draft } from '../../core/cluster/controller/draft.ts';
-import { fenceFetches } from '../../core/cluster/controller/partitions/partition-change.ts';
-import { unknownTopic } from '../../core/cluster/controller/responses.ts';
+import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
+import { REVERSING, type ReverseMirror, type RewindMirror } from '../protocol/messages/rewind.ts';
 import { checkMirrorName } from './mirrors.ts';
 
 /** A replica that has missed more rewinds than this still finds its divergence as a follower. */

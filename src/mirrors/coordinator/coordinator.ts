@@ -3,12 +3,22 @@
  * which one each of them holds. In a target, it deletes the hidden copies whose delay has passed.
  */
 
+import type { CutSources } from '../../backups/coordinator/cut.ts';
+import { SteppedJobs, type Steps, visitInSteps } from '../../core/cluster/coordinator/stepped-jobs.ts';
+import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../core/cluster/metadata/in-order.ts';
+import { Leadership } from '../../core/cluster/metadata/leadership.ts';
+import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
+import { formerNameOf } from '../../core/cluster/metadata/sections/topics.ts';
 import type { Logger, Meter, Metric, Timers } from '../../core/platform/ports.ts';
 import { isTimeAgreed } from '../../core/platform/time/agreed-time.ts';
 import { CLOCK_TOLERANCE_MS, PLAUSIBLE_MS_MIN } from '../../core/platform/time/stored-dates.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
+import { changedItems } from '../metadata/followed-items.ts';
+import { isHolding, partitionsIn } from '../metadata/sections/standbys.ts';
+import { type Selection, selectionOf } from '../metadata/standby-selection.ts';
 import { lagSecondsOf } from '../protocol/messages/mirror.ts';
 import {
   type CutItem,
@@ -19,16 +29,6 @@ import {
   TakeStandbyCut,
 } from '../protocol/messages/standby.ts';
 import { HOLD_SECONDS } from '../protocol/messages/standby-limits.ts';
-import { changedItems } from '../metadata/followed-items.ts';
-import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../core/cluster/metadata/in-order.ts';
-import { Leadership } from '../../core/cluster/metadata/leadership.ts';
-import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
-import { isHolding, partitionsIn } from '../metadata/sections/standbys.ts';
-import { formerNameOf } from '../../core/cluster/metadata/sections/topics.ts';
-import { type Selection, selectionOf } from '../metadata/standby-selection.ts';
-import type { CutSources } from '../../backups/coordinator/cut.ts';
-import { SteppedJobs, type Steps, visitInSteps } from '../../core/cluster/coordinator/stepped-jobs.ts';
 import { differenceOf, EMPTY_VIEW, type View, viewOf } from './view.ts';
 
 const TICK_MS = 5_000;

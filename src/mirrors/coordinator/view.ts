@@ -1,16 +1,16 @@
 /** What a source last told a standby, and how a later state differs from it. */
 
-import { EMPTY_IMAGE } from '../../node/metadata.ts';
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import type { TakenCut } from '../protocol/messages/standby.ts';
+import { type CutSources, cutWhilePaused, gather, type Offsets } from '../../backups/coordinator/cut.ts';
+import { type PartitionKey, partitionKey } from '../../core/cluster/coordinator/partitions.ts';
 import { withoutIgnoredCompression } from '../../core/cluster/metadata/ignored-compression.ts';
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
 import { lineageOf } from '../../core/cluster/metadata/lineage.ts';
 import { isNamed } from '../../core/cluster/metadata/sections/topics.ts';
-import { type Selection, type StandbyPatterns, selectionOf } from '../metadata/standby-selection.ts';
 import { effectiveTopicConfigs } from '../../core/cluster/metadata/topic-config.ts';
-import { type CutSources, cutWhilePaused, gather, type Offsets } from '../../backups/coordinator/cut.ts';
-import { type PartitionKey, partitionKey } from '../../core/cluster/coordinator/partitions.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { EMPTY_IMAGE } from '../../node/metadata.ts';
+import { type Selection, type StandbyPatterns, selectionOf } from '../metadata/standby-selection.ts';
+import type { TakenCut } from '../protocol/messages/standby.ts';
 
 type Position = TakenCut['positions'][number];
 

@@ -1,12 +1,12 @@
 /** Carries the positions of a reader over to a topic that continues the one in which it got them. */
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { queueOfStatuses } from '../../queues/metadata/queue-topics.ts';
 import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
 import type { OpenRequest } from '../../live/handlers/subscribe-request.ts';
+import { queueOfStatuses } from '../../queues/metadata/queue-topics.ts';
 
 /** A position lies beyond the records that the topic has in common with its origin. */
 export class LostPosition extends KafkaError {

@@ -1,15 +1,15 @@
 /** Audits the users and ACLs in the cuts of a standby. The rest of a cut is only a step. */
 
-import { ACL_PREFIX, USER_PREFIX } from '../metadata/followed-items.ts';
-import { METADATA_FORMAT } from '../../node/metadata.ts';
 import { CLUSTER_NAME } from '../../core/protocol/access/access.ts';
 import { isEqual } from '../../core/protocol/access/scram.ts';
 import { codeOf } from '../../core/protocol/errors/errors.ts';
-import { type CutItem, type StoreCutRequest, StoreStandbyCut } from '../protocol/messages/standby.ts';
 import type { Fields } from '../../core/security/admission.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
-import type { RequestContext } from '../../core/server/apis/request-context.ts';
 import { outcomeOf } from '../../core/server/apis/logging/administrative-changes.ts';
+import type { RequestContext } from '../../core/server/apis/request-context.ts';
+import { METADATA_FORMAT } from '../../node/metadata.ts';
+import { ACL_PREFIX, USER_PREFIX } from '../metadata/followed-items.ts';
+import { type CutItem, type StoreCutRequest, StoreStandbyCut } from '../protocol/messages/standby.ts';
 
 const TARGET = { operation: 'alter', resourceType: 'cluster', resource: CLUSTER_NAME } as const;
 

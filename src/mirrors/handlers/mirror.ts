@@ -3,6 +3,9 @@
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { RequestOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
+import { forwardedToController } from '../../core/server/apis/forward.ts';
+import { serves } from '../../core/server/apis/serves.ts';
 import {
   DescribeMirrors,
   MIRROR_STATE,
@@ -13,10 +16,7 @@ import {
   NO_LEASE,
   PromoteMirror,
 } from '../protocol/messages/mirror.ts';
-import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
 import { endTransaction, succeeded } from './copied-logs.ts';
-import { forwardedToController } from '../../core/server/apis/forward.ts';
-import { serves } from '../../core/server/apis/serves.ts';
 
 type Request = RequestOf<typeof MirrorRecords>;
 

@@ -2,6 +2,13 @@
 
 import { remoteLogIn, rewindOffsetIn } from '../../core/cluster/metadata/sections/remote-logs.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
+import { RESTORE_OFFSETS_MAX, resumeOffsetAfter } from '../../core/protocol/recovery/offset-gaps.ts';
+import type { BrokerContext } from '../../core/server/apis/context.ts';
+import { forwardedToController } from '../../core/server/apis/forward.ts';
+import { serves } from '../../core/server/apis/serves.ts';
+import { skippingBatches } from '../../core/storage/replication/restored-records.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
 import {
   DescribeRewind,
@@ -10,14 +17,7 @@ import {
   RewindMirror,
   SkipOffsets,
 } from '../protocol/messages/rewind.ts';
-import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
-import { RESTORE_OFFSETS_MAX, resumeOffsetAfter } from '../../core/protocol/recovery/offset-gaps.ts';
-import { skippingBatches } from '../../core/storage/replication/restored-records.ts';
-import type { ReplicaLog } from '../../core/storage/replication/types.ts';
-import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { endTransaction, succeeded } from './copied-logs.ts';
-import { forwardedToController } from '../../core/server/apis/forward.ts';
-import { serves } from '../../core/server/apis/serves.ts';
 
 export const rewindMirror = forwardedToController(RewindMirror);
 export const reverseMirror = forwardedToController(ReverseMirror);

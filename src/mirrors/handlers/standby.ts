@@ -1,9 +1,13 @@
 /** The APIs of standbys. The controller of the source or of the target handles all of them. */
 
-import { feedersOf, isAdministrator } from '../controller/standbys/access.ts';
 import { shellWord } from '../../core/platform/text/shell-word.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { principalText } from '../../core/security/principal.ts';
+import { forwardedToController } from '../../core/server/apis/forward.ts';
+import { isPeer } from '../../core/server/apis/request-context.ts';
+import type { ServedApi } from '../../core/server/apis/serves.ts';
+import { feedersOf, isAdministrator } from '../controller/standbys/access.ts';
 import {
   DescribeHeldCut,
   DescribeStandbys,
@@ -16,11 +20,7 @@ import {
   StoreStandbyCut,
   TakeStandbyCut,
 } from '../protocol/messages/standby.ts';
-import { principalText } from '../../core/security/principal.ts';
-import { forwardedToController } from '../../core/server/apis/forward.ts';
 import { auditingAccessItems } from './followed-access.ts';
-import { isPeer } from '../../core/server/apis/request-context.ts';
-import type { ServedApi } from '../../core/server/apis/serves.ts';
 
 export const takeStandbyCut = forwardedToController(TakeStandbyCut);
 export const readStandbyCut = forwardedToController(ReadStandbyCut);

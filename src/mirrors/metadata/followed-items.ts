@@ -4,14 +4,14 @@
  * encoded as metadata records, and the type of the first record is its kind. An end of sessions has only a key.
  */
 
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import type { CutItem } from '../protocol/messages/standby.ts';
 import type { MetadataFormat } from '../../core/cluster/metadata/format.ts';
 import { inOrder } from '../../core/cluster/metadata/in-order.ts';
 import type { PersistentMap } from '../../core/cluster/metadata/persistent-map.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { entryAt, isFeeder } from '../../core/cluster/metadata/roles.ts';
 import { endItemKey } from '../../core/cluster/metadata/session-end-keys.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import type { CutItem } from '../protocol/messages/standby.ts';
 import type { Selection } from './standby-selection.ts';
 
 /** An item has not changed while each of its `parts` is the same object. */

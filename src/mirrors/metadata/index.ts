@@ -1,17 +1,17 @@
 /** What mirrors and standbys add to the cluster metadata. */
 
-import { checkNotReserved } from './reserved-names.ts';
 import type { MetadataFeature, MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { resolveTopic } from '../../core/cluster/metadata/resolve-topic.ts';
 import { freezes } from '../../core/cluster/metadata/sections/freezes.ts';
+import type { FetchRequest } from '../../core/protocol/messages/fetch.ts';
+import { Fetch } from '../../core/protocol/messages/fetch.ts';
+import type { Complete } from '../../core/protocol/schema.ts';
+import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
+import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
+import { checkNotReserved } from './reserved-names.ts';
 import { mirrors } from './sections/mirrors.ts';
 import { neededByHeldCut, standbyCuts } from './sections/standby-cuts.ts';
 import { standbys } from './sections/standbys.ts';
-import type { FetchRequest } from '../../core/protocol/messages/fetch.ts';
-import { Fetch } from '../../core/protocol/messages/fetch.ts';
-import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
-import type { Complete } from '../../core/protocol/schema.ts';
-import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 
 declare module '../../core/cluster/metadata/sections/index.ts' {
   interface FeatureSections {

@@ -1,13 +1,13 @@
 /** Keeps the clients of a standby from creating a topic that would block a copy. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
-import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
-import { groupKey } from './followed-items.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { isQueue } from '../../queues/metadata/queue-topics.ts';
-import { isExcludedBy, selectsName } from './standby-selection.ts';
 import { appOfTopic } from '../../core/cluster/metadata/streams-apps.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
+import { isQueue } from '../../queues/metadata/queue-topics.ts';
+import { MIRROR_STATE } from '../protocol/messages/mirror.ts';
+import { groupKey } from './followed-items.ts';
+import { isExcludedBy, selectsName } from './standby-selection.ts';
 
 /** Captures the name of a queue in that of one of its other topics. */
 const QUEUE_TOPIC = /^dlq\.(.+?)(?:\.removed)?$|^(.+)\.(?:high|low|delayed|replies|status)$/;

@@ -1,11 +1,16 @@
 /** Decides what a standby copies. A queue or a streams application is selected as a whole, as a restore requires. */
 
-import { HTTP_STATE_TOPICS } from '../../core/protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { isSelected, isSelectedTopic, matches, type Patterns } from '../../core/cluster/metadata/name-patterns.ts';
-import { queueOf } from '../../queues/metadata/queue-topics.ts';
+import {
+  isSelected,
+  isSelectedTopic,
+  matches,
+  type Patterns,
+} from '../../core/cluster/metadata/name-patterns.ts';
 import { isNamed } from '../../core/cluster/metadata/sections/topics.ts';
 import { findApps } from '../../core/cluster/metadata/streams-apps.ts';
+import { HTTP_STATE_TOPICS } from '../../core/protocol/topics/internal-topics.ts';
+import { queueOf } from '../../queues/metadata/queue-topics.ts';
 
 export interface StandbyPatterns {
   readonly topicPatterns: Patterns;

@@ -1,11 +1,11 @@
 /** Copies the ACL entries of the source once. It only adds entries, and never allows more than the source does. */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { isFeeder, roleIn } from '../../core/cluster/metadata/roles.ts';
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../core/protocol/access/access.ts';
 import { ERROR_CODE, errorFor } from '../../core/protocol/errors/errors.ts';
 import { CreateAcls } from '../../core/protocol/messages/create-acls.ts';
 import { DescribeAcls } from '../../core/protocol/messages/describe-acls.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
 import { MirrorError, type RemoteCluster, succeeded } from './remote-cluster.ts';
 
 type Entry = Awaited<ReturnType<typeof listEntries>>[number];

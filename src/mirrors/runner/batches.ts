@@ -5,11 +5,11 @@
  * their producer. Empty batches cover the offsets that compaction has removed, because a log has no gaps.
  */
 
+import { addView } from '../../backups/runner/restore/partition-restorer.ts';
 import { assert } from '../../core/platform/assert.ts';
 import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../../core/protocol/bytes/bytes.ts';
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
-import type { CopiedLog } from '../protocol/messages/mirror.ts';
 import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
@@ -26,7 +26,7 @@ import {
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import { encodeMarker } from '../../core/protocol/records/transaction-marker.ts';
 import { BatchPacker, isErased } from '../../core/storage/log/compaction/batch-packer.ts';
-import { addView } from '../../backups/runner/restore/partition-restorer.ts';
+import type { CopiedLog } from '../protocol/messages/mirror.ts';
 
 /** The source's log can no longer be continued in the copy, so the topic stops. */
 export class Diverged extends Error {

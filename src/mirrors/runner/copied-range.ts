@@ -4,7 +4,6 @@ import { isEqual } from '../../core/protocol/access/scram.ts';
 import { loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { type Decompressor, decompressWithin } from '../../core/protocol/codecs/decompression.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
-import type { CopiedLog } from '../protocol/messages/mirror.ts';
 import { mirroredProducerId } from '../../core/protocol/records/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
@@ -13,6 +12,7 @@ import {
   type RecordBatchHeader,
 } from '../../core/protocol/records/record-batch.ts';
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { CopiedLog } from '../protocol/messages/mirror.ts';
 import { type Batch, batchesOf, Diverged } from './batches.ts';
 import { type PartitionName, type RemoteCluster, STORED_WAIT_MS, succeeded } from './remote-cluster.ts';
 

@@ -7,11 +7,11 @@ import { loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { CreateTopics } from '../../core/protocol/messages/create-topics.ts';
 import { Produce } from '../../core/protocol/messages/produce.ts';
-import { DIVERGED_PREFIX } from '../protocol/messages/rewind.ts';
 import { AbortedBatches } from '../../core/protocol/reading/aborted-batches.ts';
 import { ATTRIBUTE, compressionOf, lastOffsetOf } from '../../core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../core/protocol/records/record-batch-builder.ts';
 import { iterateRecords, type RecordData } from '../../core/protocol/records/record-decoder.ts';
+import { DIVERGED_PREFIX } from '../protocol/messages/rewind.ts';
 import { batchesOf } from './batches.ts';
 import { MirrorError, type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
 

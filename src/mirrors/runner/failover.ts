@@ -5,10 +5,10 @@
  */
 
 import { forEachConcurrently } from '../../core/platform/worker-pool.ts';
-import { MIRROR_STATE, type MirroredTopic, PromoteMirror } from '../protocol/messages/mirror.ts';
-import { type RewindableLog, SkipOffsets } from '../protocol/messages/rewind.ts';
 import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
 import { resumeOffsetAfter } from '../../core/protocol/recovery/offset-gaps.ts';
+import { MIRROR_STATE, type MirroredTopic, PromoteMirror } from '../protocol/messages/mirror.ts';
+import { type RewindableLog, SkipOffsets } from '../protocol/messages/rewind.ts';
 import {
   chosenTopics,
   notCopiedBy,

@@ -6,7 +6,11 @@
 import { addTo } from '../../core/client/grouping.ts';
 import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../core/protocol/messages/fetch.ts';
-import { type FetchOptions, fetchRequest, type PartitionRead } from '../../core/protocol/reading/read-requests.ts';
+import {
+  type FetchOptions,
+  fetchRequest,
+  type PartitionRead,
+} from '../../core/protocol/reading/read-requests.ts';
 
 type Fetched = FetchResponse['responses'][number]['partitions'][number];
 

@@ -1,17 +1,17 @@
 /** Reads the offsets of the source's consumer groups and share groups, and writes them to the target. */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { addTo } from '../../core/client/grouping.ts';
 import { canonicalGroupConfig } from '../../core/cluster/metadata/group-config.ts';
 import { CONFIG_SOURCE } from '../../core/cluster/metadata/topic-config.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { ERROR_CODE, errorFor } from '../../core/protocol/errors/errors.ts';
 import { DescribeConfigs } from '../../core/protocol/messages/describe-configs.ts';
-import { DescribeShareGroupOffsets } from '../../queues/protocol/messages/describe-share-group-offsets.ts';
 import { IncrementalAlterConfigs } from '../../core/protocol/messages/incremental-alter-configs.ts';
 import { ListGroups } from '../../core/protocol/messages/list-groups.ts';
-import { type MirroredOffsets, type MirroredTopic, MirrorPositions } from '../protocol/messages/mirror.ts';
 import { OffsetFetch } from '../../core/protocol/messages/offset-fetch.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
+import { DescribeShareGroupOffsets } from '../../queues/protocol/messages/describe-share-group-offsets.ts';
+import { type MirroredOffsets, type MirroredTopic, MirrorPositions } from '../protocol/messages/mirror.ts';
 import type { Link } from './partition-copy.ts';
 import { type RemoteCluster, succeeded } from './remote-cluster.ts';
 import { isSelected, matches, type Patterns } from './topics.ts';

@@ -3,6 +3,7 @@
  * transaction again when it resumes from a savepoint.
  */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { addTo } from '../../core/client/grouping.ts';
 import { forEachConcurrently } from '../../core/platform/worker-pool.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
@@ -11,7 +12,6 @@ import { DescribeProducers } from '../../core/protocol/messages/describe-produce
 import { DescribeTransactions } from '../../core/protocol/messages/describe-transactions.ts';
 import { ListTransactions } from '../../core/protocol/messages/list-transactions.ts';
 import { type LastCommit, type MirroredTopic, PromoteMirror } from '../protocol/messages/mirror.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
 import { type PartitionPair, pairsOf } from './choice.ts';
 import { MirrorError, type RemoteCluster, succeeded } from './remote-cluster.ts';
 

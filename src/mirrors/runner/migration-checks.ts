@@ -1,5 +1,6 @@
 /** Finds what a migration would leave behind although every copied record is equal: groups, schemas and topics. */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { addTo } from '../../core/client/grouping.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { InvariantError } from '../../core/platform/assert.ts';
@@ -12,11 +13,13 @@ import { DescribeCluster } from '../../core/protocol/messages/describe-cluster.t
 import { DescribeGroups } from '../../core/protocol/messages/describe-groups.ts';
 import { ListGroups } from '../../core/protocol/messages/list-groups.ts';
 import { Metadata } from '../../core/protocol/messages/metadata.ts';
-import { MIRROR_STATE, type MirrorDescription, type MirroredTopic } from '../protocol/messages/mirror.ts';
 import { OffsetFetch } from '../../core/protocol/messages/offset-fetch.ts';
-import { CONSUMER_PROTOCOL_TYPE, topicsInSubscription } from '../../core/protocol/reading/consumer-protocol.ts';
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  topicsInSubscription,
+} from '../../core/protocol/reading/consumer-protocol.ts';
 import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
+import { MIRROR_STATE, type MirrorDescription, type MirroredTopic } from '../protocol/messages/mirror.ts';
 import { type GroupOffsets, readOffsets, type StaleOffsets } from './groups.ts';
 import { describeMirrors } from './mirror.ts';
 import { type RecordSchemas, type SchemaUse, sampleSchemas } from './record-schemas.ts';

@@ -11,6 +11,8 @@ import type { RequestOf } from '../../core/protocol/api.ts';
 import { readInt64 } from '../../core/protocol/bytes/bytes.ts';
 import { loadCompressor } from '../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../core/protocol/records/record-batch.ts';
+import { gapsOf, isResumeOffset, pastGaps } from '../../core/protocol/recovery/offset-gaps.ts';
 import {
   type CopiedLog,
   MIRROR_STATE,
@@ -19,8 +21,6 @@ import {
   MirrorRecords,
   NO_LEASE,
 } from '../protocol/messages/mirror.ts';
-import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../core/protocol/records/record-batch.ts';
-import { gapsOf, isResumeOffset, pastGaps } from '../../core/protocol/recovery/offset-gaps.ts';
 import {
   batchesOf,
   chunkOf,

@@ -3,6 +3,7 @@
  * knows all topics, and never adopts another cluster that appears at the same address.
  */
 
+import { ConnectorError } from '../../connectors/runtime/errors.ts';
 import { NodeDirectory } from '../../core/client/cluster/node-directory.ts';
 import { retryUntil } from '../../core/client/cluster/retry.ts';
 import type { ClientRuntime, NodeLink } from '../../core/client/cluster/rpc.ts';
@@ -15,7 +16,6 @@ import { Fetch, type FetchResponse } from '../../core/protocol/messages/fetch.ts
 import { ListOffsets } from '../../core/protocol/messages/list-offsets.ts';
 import { Metadata, type MetadataResponse } from '../../core/protocol/messages/metadata.ts';
 import { listOffsetsRequest, WITH_ERASED } from '../../core/protocol/reading/read-requests.ts';
-import { ConnectorError } from '../../connectors/runtime/errors.ts';
 import { FetchSession } from './fetch-session.ts';
 import { NEAR_PARTITION_BYTES } from './fetch-size.ts';
 

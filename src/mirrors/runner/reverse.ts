@@ -4,13 +4,16 @@
  * former primary stores the result of each step, so the command can be repeated after any failure.
  */
 
-import { isHolding } from '../metadata/sections/standbys.ts';
-import { selectsName } from '../metadata/standby-selection.ts';
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { forEachConcurrently } from '../../core/platform/worker-pool.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
 import { DeleteTopics } from '../../core/protocol/messages/delete-topics.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
+import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
+import { isHolding } from '../metadata/sections/standbys.ts';
+import { selectsName } from '../metadata/standby-selection.ts';
 import { MIRROR_STATE, type MirroredTopic, type MirrorsDescription } from '../protocol/messages/mirror.ts';
 import {
   DIVERGED_PREFIX,
@@ -20,9 +23,6 @@ import {
   type RewindableLog,
 } from '../protocol/messages/rewind.ts';
 import { DescribeStandbys } from '../protocol/messages/standby.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
-import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
 import { Diverged } from './batches.ts';
 import { checkRecord } from './copied-range.ts';
 import {

@@ -1,9 +1,9 @@
 /** The requests that a forced promotion and a reversal share. */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { addTo } from '../../core/client/grouping.ts';
 import { forEachConcurrently } from '../../core/platform/worker-pool.ts';
 import { DescribeRewind, type RewindableLog, RewindMirror } from '../protocol/messages/rewind.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
 import type { PartitionName, RemoteCluster } from './remote-cluster.ts';
 
 const CONCURRENCY = 8;

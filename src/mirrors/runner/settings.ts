@@ -1,9 +1,9 @@
 /** Defines and validates the config file of a mirror. Each key has the name of an option of `odradek mirror run`. */
 
 import * as z from 'zod';
-import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../protocol/messages/standby-limits.ts';
 import { checkedConfig, editionKey, endpointKeys } from '../../connectors/runtime/config.ts';
 import { SetupError } from '../../connectors/runtime/errors.ts';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../protocol/messages/standby-limits.ts';
 
 const text = z.string().min(1);
 const texts = z.union([text.transform((one) => [one]), z.array(text)]);

@@ -1,5 +1,6 @@
 /** Selects the topics of the source, creates their copies, and keeps their partition counts and configs equal. */
 
+import { inRequests } from '../../backups/runner/restore/target.ts';
 import { NO_EFFECT_CONFIGS } from '../../core/cluster/metadata/no-effect-configs.ts';
 import {
   CLUSTER_SPECIFIC_CONFIGS,
@@ -12,7 +13,12 @@ import { LONG_MAX } from '../../core/cluster/metadata/topic-config-definition.ts
 import type { RequestOf } from '../../core/protocol/api.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
-import { DescribeConfigs, type DescribeConfigsResponse } from '../../core/protocol/messages/describe-configs.ts';
+import {
+  DescribeConfigs,
+  type DescribeConfigsResponse,
+} from '../../core/protocol/messages/describe-configs.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
+import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 import {
   MIRROR_STATE,
   MIRROR_TOPICS_MAX,
@@ -20,9 +26,6 @@ import {
   type MirroredTopic,
   MirrorTopics,
 } from '../protocol/messages/mirror.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../core/protocol/messages/topic-origins.ts';
-import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
-import { inRequests } from '../../backups/runner/restore/target.ts';
 import type { Link } from './partition-copy.ts';
 import type { RemoteTopic } from './remote-cluster.ts';
 

@@ -4,7 +4,13 @@ import { compactVerify, decodeJwt, type JWTPayload } from 'jose';
 import { fitsInSession } from '../../core/cluster/controller/access/console-sessions.ts';
 import type { Logger } from '../../core/platform/ports.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { denyOnlyGroup, GROUP, type Principal, principalText, typeAt } from '../../core/security/principal.ts';
+import {
+  denyOnlyGroup,
+  GROUP,
+  type Principal,
+  principalText,
+  typeAt,
+} from '../../core/security/principal.ts';
 import {
   groupsIn,
   type Issuer,

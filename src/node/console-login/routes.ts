@@ -1,9 +1,9 @@
 /** The HTTP routes of single sign-on. They use no cookies, so a foreign page gains nothing by calling them. */
 
 import type { HttpResponse } from '../../core/platform/ports.ts';
-import type { HttpRoute } from '../../core/transport/http/http-router.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import type { NodeConfig } from '../../core/server/config/config.ts';
+import type { HttpRoute } from '../../core/transport/http/http-router.ts';
 import type { SingleSignOn } from './single-sign-on.ts';
 
 const json = (status: number, body: object): HttpResponse => ({

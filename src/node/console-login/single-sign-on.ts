@@ -10,8 +10,6 @@ import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.
 import { type Principal, principalText } from '../../core/security/principal.ts';
 import { BEARER } from '../../core/security/token-client.ts';
 import type { Issuer } from '../../core/security/tokens.ts';
-import type { HttpCall } from '../../core/transport/http/http-router.ts';
-import { addressOf } from '../../core/transport/limits/connection-limiter.ts';
 import { FailureLimiter, TooManyFailuresError } from '../../core/server/apis/auth/failure-limiter.ts';
 import { senderOf } from '../../core/server/apis/auth/http-access.ts';
 import { storeConsoleSession } from '../../core/server/apis/console-session-store.ts';
@@ -19,8 +17,10 @@ import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { BROKER_METRICS } from '../../core/server/apis/metrics.ts';
 import type { RequestContext } from '../../core/server/apis/request-context.ts';
 import type { NodeConfig } from '../../core/server/config/config.ts';
-import { NODE_LISTENER } from '../../core/server/config/listener-config.ts';
 import { ID_TOKEN_PLACEHOLDER } from '../../core/server/config/console-login.ts';
+import { NODE_LISTENER } from '../../core/server/config/listener-config.ts';
+import type { HttpCall } from '../../core/transport/http/http-router.ts';
+import { addressOf } from '../../core/transport/limits/connection-limiter.ts';
 import { loginPrincipal, requestedScopes } from './identity.ts';
 import { Provider, reasonOf } from './provider.ts';
 

@@ -1,7 +1,5 @@
 /** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import { Admin } from '../../client/admin/admin.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { createTopic } from '../../core/client/admin/topic-changes.ts';
@@ -12,6 +10,8 @@ import { Producer } from '../../core/client/producer/producer.ts';
 import { idCheckOf } from '../../core/client/producer/record-serializer.ts';
 import { withGrantCommand } from '../../core/client/role-advice.ts';
 import { forClient, json, type Serde } from '../../core/client/serde.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import type { Guard } from './guard.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
 import { foreignTopics, isForeign } from './ownership.ts';

@@ -6,7 +6,13 @@
 import { warnUnconfirmed } from '../../core/client/close-limit.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { ClientError } from '../../core/client/errors.ts';
-import { type Abortable, abortable, atMostUntil, bounded, type CallOptions } from '../../core/client/waiting.ts';
+import {
+  type Abortable,
+  abortable,
+  atMostUntil,
+  bounded,
+  type CallOptions,
+} from '../../core/client/waiting.ts';
 import { type WriteDeadline, within } from '../../core/client/write-deadline.ts';
 import type { QueueAddOptions } from './adding/add-types.ts';
 import { JobAdder } from './adding/adder.ts';

@@ -1,8 +1,8 @@
 /** Keeps the arguments of a queue's call as they were, while the call waits for the engine to load. */
 
-import { isPlainObject } from '../../core/platform/plain-object.ts';
 import { held } from '../../core/client/producer/held-value.ts';
 import type { Serializer } from '../../core/client/serde.ts';
+import { isPlainObject } from '../../core/platform/plain-object.ts';
 
 /** Only these hold data. An instance elsewhere is a handle, such as a transaction or a signal, and is not copied. */
 const DATA_FIELDS = ['value', 'headers', 'at'];

@@ -1,10 +1,10 @@
 /** Keeps a queue from using an unrelated topic that has the name of one of its own. Brokers report the owner. */
 
+import type { AdminCalls } from '../../core/client/admin/calls.ts';
+import { ClientError } from '../../core/client/errors.ts';
 import { registerTwin } from '../../core/platform/process/twin-classes.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { Metadata } from '../../core/protocol/messages/metadata.ts';
-import type { AdminCalls } from '../../core/client/admin/calls.ts';
-import { ClientError } from '../../core/client/errors.ts';
 import { type QueueTopicNames, queueTopicNames } from './names.ts';
 
 type TopicRole = keyof QueueTopicNames;

@@ -1,8 +1,6 @@
 /** The public face of a job queue. It loads `engine.ts` on first use. */
 
 import { Admin } from '../../client/admin/admin.ts';
-import type { DrainedJobs, DrainOptions } from './admin/job-control-types.ts';
-import type { QueueDescription } from './admin/types.ts';
 import { closeWithin } from '../../core/client/close-limit.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
 import { ClientError, closedError } from '../../core/client/errors.ts';
@@ -27,6 +25,8 @@ import type {
   ScheduleOptions,
 } from './adding/add-types.ts';
 import type { DelayPages } from './adding/delayed-jobs.ts';
+import type { DrainedJobs, DrainOptions } from './admin/job-control-types.ts';
+import type { QueueDescription } from './admin/types.ts';
 import { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
 import { guarded } from './guard.ts';

@@ -3,20 +3,20 @@
  * of the queue's reply topic, with that id as the key. Each caller reads the topic and picks out its own replies.
  */
 
-import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
-import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../protocol/messages/share-acknowledge.ts';
-import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
-import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { Consumer } from '../../core/client/consumer/consumer.ts';
 import type { ConsumerRecord } from '../../core/client/consumer/options.ts';
+import { errorText, errorWithCauses } from '../../core/client/error-report.ts';
 import { ClientError, closedError } from '../../core/client/errors.ts';
 import { held } from '../../core/client/producer/held-value.ts';
 import { headersOf } from '../../core/client/producer/record-serializer.ts';
 import { type Abortable, Alarm, bounded } from '../../core/client/waiting.ts';
+import { uuidFrom } from '../../core/protocol/bytes/uuid.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
+import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../protocol/messages/share-acknowledge.ts';
 import type { JobAdder } from './adding/adder.ts';
 import type { QueueContext } from './context.ts';
 import type { RequestOptions } from './types.ts';
-import { errorText, errorWithCauses } from '../../core/client/error-report.ts';
 
 export type Reply<R> = { readonly result: R } | { readonly error: Error };
 type ReplyRecord = ConsumerRecord<Uint8Array, Uint8Array>;

@@ -1,11 +1,11 @@
 /** Stores a queue's settings as the configs of its share group. */
 
-import { asError } from '../../core/platform/as-error.ts';
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { describeConfigs } from '../../core/client/admin/configs.ts';
-import { QUEUE_LIMITS, removeOtherLimits } from './admin/limits.ts';
 import type { ConfigDescription } from '../../core/client/admin/types.ts';
+import { asError } from '../../core/platform/as-error.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { QUEUE_LIMITS, removeOtherLimits } from './admin/limits.ts';
 import type { QueueContext } from './context.ts';
 import type { QueueTopicNames } from './names.ts';
 import { ForeignTopicError, lookUpTopics } from './ownership.ts';

@@ -1,11 +1,11 @@
 /** The public types of job queues. */
 
-import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { Backoff } from '../../core/client/backoff-option.ts';
 import type { HeadersInput } from '../../core/client/producer/record.ts';
 import type { Transaction } from '../../core/client/producer/transactional-producer.ts';
 import type { Serde } from '../../core/client/serde.ts';
 import type { Abortable, CallbackOptions, CallOptions } from '../../core/client/waiting.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { DeclaredQueues, Guard } from './guard.ts';
 import type { JobStatus } from './tracking/job-status.ts';
 import type { Omissible } from './unchecked-types.ts';

@@ -1,12 +1,12 @@
 /** Gives the priority topics of a queue with limits per key the leaders and replicas of its main topic. */
 
-import type { MetadataImage, PartitionImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { followersOf, limitsKeys } from '../metadata/priority-leaders.ts';
-import type { RecordOf } from '../../core/cluster/metadata/records.ts';
 import { Draft } from '../../core/cluster/controller/draft.ts';
 import { canMoveTo } from '../../core/cluster/controller/partitions/leaders.ts';
 import { moveLeader } from '../../core/cluster/controller/partitions/partition-change.ts';
 import { reassign } from '../../core/cluster/controller/partitions/reassignments.ts';
+import type { MetadataImage, PartitionImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { RecordOf } from '../../core/cluster/metadata/records.ts';
+import { followersOf, limitsKeys } from '../metadata/priority-leaders.ts';
 
 /** Bounds one log entry. The next review continues. */
 const CHANGES_MAX = 500;

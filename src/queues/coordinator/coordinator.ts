@@ -3,23 +3,23 @@
  * The decisions are pure functions in this directory. This shell responds once their records are committed.
  */
 
+import type { GroupCoordinator, GroupHost } from '../../core/cluster/coordinator/coordinator.ts';
+import type { ClientInfo } from '../../core/cluster/coordinator/decision.ts';
+import type { GroupLog } from '../../core/cluster/coordinator/group-log.ts';
+import { checkLevel } from '../../core/cluster/coordinator/validate.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../core/cluster/metadata/image.ts';
 import type { Clock, Logger } from '../../core/platform/ports.ts';
 import { jobTimeMs } from '../../core/platform/time/job-time.ts';
 import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import type { ListOffsetsRequest, ListOffsetsResponse } from '../../core/protocol/messages/list-offsets.ts';
 import { AlterShareGroupOffsets } from '../protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../protocol/messages/delete-share-group-offsets.ts';
 import { DescribeShareGroupOffsets } from '../protocol/messages/describe-share-group-offsets.ts';
-import type { ListOffsetsRequest, ListOffsetsResponse } from '../../core/protocol/messages/list-offsets.ts';
 import { ShareGroupDescribe } from '../protocol/messages/share-group-describe.ts';
 import { ShareGroupHeartbeat } from '../protocol/messages/share-group-heartbeat.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
-import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../core/cluster/metadata/image.ts';
-import type { GroupCoordinator, GroupHost } from '../../core/cluster/coordinator/coordinator.ts';
-import type { ClientInfo } from '../../core/cluster/coordinator/decision.ts';
-import type { GroupLog } from '../../core/cluster/coordinator/group-log.ts';
-import { checkLevel } from '../../core/cluster/coordinator/validate.ts';
 import { describeShareGroup, describeShareOffsets, startedPartitions } from './describe.ts';
 import { Limiter } from './limiter.ts';
 import { alterShareOffsets, createSharePartitions, deleteShareOffsets } from './offsets.ts';

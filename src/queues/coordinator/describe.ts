@@ -1,18 +1,18 @@
 /** Describes share groups and their offsets for admin clients, as pure functions of the image. */
 
+import { namedPartitions, stateOf } from '../../core/cluster/coordinator/describe.ts';
+import type { MetadataImage, PartitionImage } from '../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../core/cluster/metadata/in-order.ts';
+import { gapsIn } from '../../core/cluster/metadata/lineage.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { lagOf } from '../metadata/share-ranges.ts';
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
 } from '../protocol/messages/describe-share-group-offsets.ts';
 import type { ShareGroupDescribeResponse } from '../protocol/messages/share-group-describe.ts';
-import type { MetadataImage, PartitionImage } from '../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../core/cluster/metadata/in-order.ts';
-import { gapsIn } from '../../core/cluster/metadata/lineage.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { lagOf } from '../metadata/share-ranges.ts';
-import { namedPartitions, stateOf } from '../../core/cluster/coordinator/describe.ts';
 
 type RequestedGroup = DescribeShareGroupOffsetsRequest['groups'][number];
 

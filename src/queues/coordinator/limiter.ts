@@ -3,11 +3,10 @@
  * claimable jobs. Grants are stored, so that a new coordinator does not repeat them.
  */
 
-import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import type { OwnerResult, OwnerWrite, PermitGrant } from '../protocol/messages/write-share-state.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
+import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import {
   areSameLimits,
   NO_TURNS,
@@ -18,6 +17,7 @@ import {
 } from '../metadata/sections/queue-limiters.ts';
 import { slotsOf } from '../metadata/sections/share-state.ts';
 import { configuredShareOf, withOwnerLimits } from '../metadata/share-config.ts';
+import type { OwnerResult, OwnerWrite, PermitGrant } from '../protocol/messages/write-share-state.ts';
 
 /** The time that a leader gets to learn that a rate limit or its group was removed. */
 const STALE_IMAGE_RETRY_MS = 100;

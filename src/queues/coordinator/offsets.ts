@@ -3,6 +3,13 @@
  * state for a prefix of a topic's partitions, so the partitions beyond it are known to have been added later.
  */
 
+import type { Decision } from '../../core/cluster/coordinator/decision.ts';
+import { checkMemberProtocol } from '../../core/cluster/coordinator/group-kinds.ts';
+import { LimitError } from '../../core/cluster/coordinator/limit-errors.ts';
+import type { GroupLimits } from '../../core/cluster/coordinator/limits.ts';
+import { admitGroup, checkGroupId } from '../../core/cluster/coordinator/validate.ts';
+import type { GroupImage, MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../core/protocol/errors/errors.ts';
 import type {
@@ -13,13 +20,6 @@ import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
 } from '../protocol/messages/delete-share-group-offsets.ts';
-import type { GroupImage, MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
-import type { Decision } from '../../core/cluster/coordinator/decision.ts';
-import { checkMemberProtocol } from '../../core/cluster/coordinator/group-kinds.ts';
-import { LimitError } from '../../core/cluster/coordinator/limit-errors.ts';
-import type { GroupLimits } from '../../core/cluster/coordinator/limits.ts';
-import { admitGroup, checkGroupId } from '../../core/cluster/coordinator/validate.ts';
 
 /** The start offset that makes the leader apply `share.auto.offset.reset`. */
 const UNINITIALIZED = -1;

@@ -4,19 +4,6 @@
  * response, and a dead or stuck member never leaves a partition without consumers.
  */
 
-import type { Sample } from '../../core/platform/ports.ts';
-import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
-import type {
-  ShareGroupHeartbeatRequest as Request,
-  ShareGroupHeartbeatResponse as Response,
-} from '../protocol/messages/share-group-heartbeat.ts';
-import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { isForeignPriority } from '../metadata/queue-topics.ts';
-import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
-import { hasLeases } from '../metadata/sections/share-state.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
 import { REMOVALS_PER_TICK, type Removal } from '../../core/cluster/coordinator/consumer/consumer-groups.ts';
 import { type OrderedRequestKind, Sessions } from '../../core/cluster/coordinator/consumer/sessions.ts';
 import type { GroupSessions } from '../../core/cluster/coordinator/core.ts';
@@ -25,7 +12,31 @@ import { checkMemberProtocol } from '../../core/cluster/coordinator/group-kinds.
 import type { LimitError } from '../../core/cluster/coordinator/limit-errors.ts';
 import type { GroupLimits } from '../../core/cluster/coordinator/limits.ts';
 import { COORDINATOR_METRICS } from '../../core/cluster/coordinator/metrics.ts';
-import { checkHeartbeat, checkLevel, groupIsFull, JOIN_EPOCH, LEAVE_EPOCH } from '../../core/cluster/coordinator/validate.ts';
+import {
+  checkHeartbeat,
+  checkLevel,
+  groupIsFull,
+  JOIN_EPOCH,
+  LEAVE_EPOCH,
+} from '../../core/cluster/coordinator/validate.ts';
+import type {
+  GroupImage,
+  GroupMemberImage,
+  MetadataImage,
+  TopicImage,
+} from '../../core/cluster/metadata/image.ts';
+import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
+import type { Sample } from '../../core/platform/ports.ts';
+import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { isForeignPriority } from '../metadata/queue-topics.ts';
+import { hasLeases } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
+import type {
+  ShareGroupHeartbeatRequest as Request,
+  ShareGroupHeartbeatResponse as Response,
+} from '../protocol/messages/share-group-heartbeat.ts';
 import { admitShareGroup, exceededLimit, missingSharePartitions } from './offsets.ts';
 
 /** The name of Kafka's only share assignor, which tools display. */

@@ -1,14 +1,11 @@
 /** Validates WriteShareState and turns it into metadata records, as pure functions of the image. */
 
-import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
-import type {
-  WriteShareStateRequest,
-  WriteShareStateResponse,
-} from '../protocol/messages/write-share-state.ts';
-import { ARRAY_LENGTH_MAX } from '../../core/protocol/schema.ts';
+import { addGroup } from '../../core/cluster/coordinator/transactions/add-to-transaction.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
+import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { ARRAY_LENGTH_MAX } from '../../core/protocol/schema.ts';
 import {
   type SharePartitionImage,
   sharePartitionOf,
@@ -26,7 +23,10 @@ import {
   type ShareRange,
   within,
 } from '../metadata/share-ranges.ts';
-import { addGroup } from '../../core/cluster/coordinator/transactions/add-to-transaction.ts';
+import type {
+  WriteShareStateRequest,
+  WriteShareStateResponse,
+} from '../protocol/messages/write-share-state.ts';
 import type { Limiter } from './limiter.ts';
 
 type Write = WriteShareStateRequest['partitions'][number];

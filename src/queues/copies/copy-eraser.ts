@@ -6,8 +6,6 @@
 import { isHeld } from '../../core/cluster/metadata/frozen-changes.ts';
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
-import { neededByHeldCut } from '../../mirrors/metadata/sections/standby-cuts.ts';
-import { neededByStandbys } from '../../mirrors/metadata/sections/standbys.ts';
 import { type TopicConfig, topicConfigOf } from '../../core/cluster/metadata/topic-config.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { type Erasure, graceMsOf, type OverdueErasure } from '../../core/platform/erasure.ts';
@@ -15,16 +13,18 @@ import type { Platform, Timer } from '../../core/platform/ports.ts';
 import { expiryTimeMs, isTimeAgreed } from '../../core/platform/time/agreed-time.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { DIVERGED_PREFIX } from '../../mirrors/protocol/messages/rewind.ts';
 import { appOfTopic } from '../../core/protocol/topics/internal-topics.ts';
-import { groupsByTopic } from '../share/retention.ts';
+import type { NodeService } from '../../core/server/node-service.ts';
 import type { ErasureRequest } from '../../core/storage/log/compaction/unwanted-records.ts';
 import type { LogDirectory } from '../../core/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
 import { AgedOffsets } from '../../core/storage/log/retention/aged-offsets.ts';
 import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
 import { RpcError } from '../../core/transport/rpc/rpc-error.ts';
-import type { NodeService } from '../../core/server/node-service.ts';
+import { neededByHeldCut } from '../../mirrors/metadata/sections/standby-cuts.ts';
+import { neededByStandbys } from '../../mirrors/metadata/sections/standbys.ts';
+import { DIVERGED_PREFIX } from '../../mirrors/protocol/messages/rewind.ts';
+import { groupsByTopic } from '../share/retention.ts';
 import {
   finishedJobs,
   hasUnknownList,

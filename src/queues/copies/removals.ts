@@ -3,15 +3,10 @@
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
 import { lineageOf } from '../../core/cluster/metadata/lineage.ts';
-import { queueOf } from '../metadata/queue-topics.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { neededByHeldCut } from '../../mirrors/metadata/sections/standby-cuts.ts';
-import { isFinished, lagOf } from '../metadata/share-ranges.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
-import { parseRemovals, RemovedOffsets } from '../protocol/removed-offsets.ts';
 import { AbortedBatches } from '../../core/protocol/reading/aborted-batches.ts';
 import { verifyFetched } from '../../core/protocol/reading/verify-fetched.ts';
 import {
@@ -26,6 +21,11 @@ import { decodeRecords } from '../../core/protocol/records/record-decoder.ts';
 import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
 import type { ErasureRequest } from '../../core/storage/log/compaction/unwanted-records.ts';
 import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
+import { neededByHeldCut } from '../../mirrors/metadata/sections/standby-cuts.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { isFinished, lagOf } from '../metadata/share-ranges.ts';
+import { parseRemovals, RemovedOffsets } from '../protocol/removed-offsets.ts';
 
 const READ_COMMITTED = 1;
 /** Different nodes date a dead letter and its removal. An unclean leader election takes longer than this. */

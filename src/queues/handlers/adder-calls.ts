@@ -7,11 +7,16 @@ import type { RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { CreateTopics } from '../../core/protocol/messages/create-topics.ts';
 import {
-  type CallBatch,
-  type EncodedCall,
-  FAILURE_MARK,
-  RunJobCalls,
-} from '../protocol/messages/job-calls.ts';
+  parseQueueTopic,
+  queueTopicConfigs,
+  queueTopicNames,
+} from '../../core/protocol/topics/queue-names.ts';
+import { autoCreateTopics, deniedForCreation } from '../../core/server/apis/auto-creation.ts';
+import type { BrokerContext } from '../../core/server/apis/context.ts';
+import type { RequestContext } from '../../core/server/apis/request-context.ts';
+import { failureText } from '../jobs/claims/claim-table.ts';
+import { parseJson } from '../jobs/job-format.ts';
+import { excessOfJobs, withKeptMin } from '../metadata/additions.ts';
 import { jobCallActionOf } from '../protocol/job-actions.ts';
 import {
   type AddResult,
@@ -21,14 +26,13 @@ import {
   type NewJob,
 } from '../protocol/job-calls.ts';
 import { jobKeyOf, statusTopicOf } from '../protocol/job-tracking.ts';
-import { parseQueueTopic, queueTopicConfigs, queueTopicNames } from '../../core/protocol/topics/queue-names.ts';
-import { failureText } from '../jobs/claims/claim-table.ts';
-import { parseJson } from '../jobs/job-format.ts';
-import { excessOfJobs, withKeptMin } from '../metadata/additions.ts';
-import type { JobAccess } from './job-access.ts';
-import { autoCreateTopics, deniedForCreation } from '../../core/server/apis/auto-creation.ts';
-import type { BrokerContext } from '../../core/server/apis/context.ts';
-import type { RequestContext } from '../../core/server/apis/request-context.ts';
+import {
+  type CallBatch,
+  type EncodedCall,
+  FAILURE_MARK,
+  RunJobCalls,
+} from '../protocol/messages/job-calls.ts';
+import type { JobAccess } from '../access/job-access.ts';
 
 type Response = ResponseOf<typeof RunJobCalls>;
 

@@ -1,14 +1,16 @@
 /** The APIs of queues, and how audits, quotas and planned switches treat them. */
 
 import type { RequestOf } from '../../core/protocol/api.ts';
+import type { Complete } from '../../core/protocol/schema.ts';
+import type { ServedApi } from '../../core/server/apis/serves.ts';
+import type { JobChange } from '../protocol/job-calls.ts';
 import { callBytesOf, RunJobCalls } from '../protocol/messages/job-calls.ts';
 import type { ShareFetchRequest } from '../protocol/messages/share-fetch.ts';
 import { addedBytesOf, JOB_COMMAND, UpdateJobs } from '../protocol/messages/update-jobs.ts';
-import type { JobChange } from '../protocol/job-calls.ts';
-import type { Complete } from '../../core/protocol/schema.ts';
 import { listDelayedRecords, promoteDelayedRecords } from './delayed-records.ts';
 import { describeQueueParts } from './describe-queue-parts.ts';
 import { queryJobs, runJobCalls } from './job-calls.ts';
+import { jobAuditorOf } from '../access/job-changes.ts';
 import {
   countRecords,
   describeDelayTopic,
@@ -27,8 +29,6 @@ import {
 } from './share-groups.ts';
 import { discardShareRecords, listShareRecords } from './share-records.ts';
 import { describeJobs, listJobs, updateJobs } from './tracked-jobs.ts';
-import { jobAuditorOf } from './job-changes.ts';
-import type { ServedApi } from '../../core/server/apis/serves.ts';
 
 const REMOVING_CALLS: ReadonlySet<string> = new Set<JobChange>([
   'remove',

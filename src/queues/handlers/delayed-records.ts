@@ -1,11 +1,8 @@
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import {
-  DELAYED_PAGE_ENTRIES_MAX,
-  ListDelayedRecords,
-} from '../protocol/messages/list-delayed-records.ts';
-import { PromoteDelayedRecords } from '../protocol/messages/promote-delayed-records.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { DELAYED_PAGE_ENTRIES_MAX, ListDelayedRecords } from '../protocol/messages/list-delayed-records.ts';
+import { PromoteDelayedRecords } from '../protocol/messages/promote-delayed-records.ts';
 
 export const listDelayedRecords = serves(ListDelayedRecords, async ({ image, scheduler }, request) => {
   const { schedules, retries, ids, id, limit } = request;

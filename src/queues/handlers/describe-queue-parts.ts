@@ -3,9 +3,9 @@
 import { isFatal } from '../../core/platform/isolation.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
-import { DescribeQueueParts, type QueuePartKind } from '../protocol/messages/describe-queue-parts.ts';
 import { guarded } from '../../core/server/apis/auth/access-control.ts';
 import { type ServedApi, serves } from '../../core/server/apis/serves.ts';
+import { DescribeQueueParts, type QueuePartKind } from '../protocol/messages/describe-queue-parts.ts';
 import { countRecords, describeDelayTopic, describeSharePartition } from './queue-statistics.ts';
 import { describeJobs } from './tracked-jobs.ts';
 

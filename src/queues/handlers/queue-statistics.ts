@@ -6,12 +6,12 @@ import { mirroredTopicMessage } from '../../core/cluster/metadata/sections/topic
 import { ZERO_UUID } from '../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { CountRecords } from '../../core/protocol/messages/count-records.ts';
+import type { BrokerContext } from '../../core/server/apis/context.ts';
+import { serves } from '../../core/server/apis/serves.ts';
 import { DescribeDelayTopic } from '../protocol/messages/describe-delay-topic.ts';
 import { DescribeSharePartition } from '../protocol/messages/describe-share-partition.ts';
 import { FindDeadLetters } from '../protocol/messages/find-dead-letters.ts';
 import { ListShareKeys } from '../protocol/messages/list-share-keys.ts';
-import type { BrokerContext } from '../../core/server/apis/context.ts';
-import { serves } from '../../core/server/apis/serves.ts';
 
 export const describeSharePartition = serves(
   DescribeSharePartition,

@@ -1,22 +1,10 @@
 /** ShareFetch and ShareAcknowledge (KIP-932), which use the same share session. */
 
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { sleep } from '../../core/platform/time/retry.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
-import {
-  ShareAcknowledge,
-  type ShareAcknowledgeResponse,
-} from '../protocol/messages/share-acknowledge.ts';
-import {
-  SHARE_ACQUIRE_MODE,
-  ShareFetch,
-  type ShareFetchRequest,
-  type ShareFetchResponse,
-} from '../protocol/messages/share-fetch.ts';
 import type { Complete } from '../../core/protocol/schema.ts';
-import type { ShareCaller, ShareSession } from '../share/sessions.ts';
 import { principalText } from '../../core/security/principal.ts';
 import { guarded, type Revocation, revocationOf } from '../../core/server/apis/auth/access-control.ts';
 import { transactionHolderError } from '../../core/server/apis/auth/producer-access.ts';
@@ -24,6 +12,15 @@ import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../../core
 import { withoutErasedAttribute } from '../../core/server/apis/kafka-batches.ts';
 import { closeCallbacks, type RequestContext } from '../../core/server/apis/request-context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { ShareAcknowledge, type ShareAcknowledgeResponse } from '../protocol/messages/share-acknowledge.ts';
+import {
+  SHARE_ACQUIRE_MODE,
+  ShareFetch,
+  type ShareFetchRequest,
+  type ShareFetchResponse,
+} from '../protocol/messages/share-fetch.ts';
+import type { ShareCaller, ShareSession } from '../share/sessions.ts';
 
 type Request = Complete<ShareFetchRequest>;
 

@@ -3,15 +3,6 @@
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { rejectionFor } from '../../core/protocol/errors/rejection.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { AlterShareGroupOffsets } from '../protocol/messages/alter-share-group-offsets.ts';
-import { DeleteShareGroupOffsets } from '../protocol/messages/delete-share-group-offsets.ts';
-import { DescribeShareGroupOffsets } from '../protocol/messages/describe-share-group-offsets.ts';
-import { RunJobCalls } from '../protocol/messages/job-calls.ts';
-import { ShareGroupDescribe } from '../protocol/messages/share-group-describe.ts';
-import { ShareGroupHeartbeat } from '../protocol/messages/share-group-heartbeat.ts';
-import { workerLimitIn } from '../protocol/messages/worker-limits.ts';
-import { WriteShareState } from '../protocol/messages/write-share-state.ts';
-import { statusTopicOf } from '../protocol/job-tracking.ts';
 import { denialOf } from '../../core/server/apis/auth/access-control.ts';
 import { withOperations } from '../../core/server/apis/auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../../core/server/apis/auth/hidden-topics.ts';
@@ -21,6 +12,15 @@ import { afterPoolCheck } from '../../core/server/apis/pooled-connections.ts';
 import type { RequestContext } from '../../core/server/apis/request-context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
 import { checkExact } from '../../core/server/apis/validation/exact-integers.ts';
+import { statusTopicOf } from '../protocol/job-tracking.ts';
+import { AlterShareGroupOffsets } from '../protocol/messages/alter-share-group-offsets.ts';
+import { DeleteShareGroupOffsets } from '../protocol/messages/delete-share-group-offsets.ts';
+import { DescribeShareGroupOffsets } from '../protocol/messages/describe-share-group-offsets.ts';
+import { RunJobCalls } from '../protocol/messages/job-calls.ts';
+import { ShareGroupDescribe } from '../protocol/messages/share-group-describe.ts';
+import { ShareGroupHeartbeat } from '../protocol/messages/share-group-heartbeat.ts';
+import { workerLimitIn } from '../protocol/messages/worker-limits.ts';
+import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 
 export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, async (context, request, from) => {
   watchMember(context, request, from);

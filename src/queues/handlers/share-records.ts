@@ -2,9 +2,9 @@
 
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
-import { DiscardShareRecords, ListShareRecords } from '../protocol/messages/share-records.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { DiscardShareRecords, ListShareRecords } from '../protocol/messages/share-records.ts';
 
 export const listShareRecords = serves(ListShareRecords, async (context, request) => ({
   ranges: await context.shares.list(topicIdOf(context, request.topic), request),

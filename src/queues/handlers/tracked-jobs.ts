@@ -3,17 +3,17 @@
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
-import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../protocol/messages/list-jobs.ts';
-import { JOB_VERDICT, type JobResult, UpdateJobs } from '../protocol/messages/update-jobs.ts';
+import { denialOf } from '../../core/server/apis/auth/access-control.ts';
+import type { BrokerContext } from '../../core/server/apis/context.ts';
+import { serves } from '../../core/server/apis/serves.ts';
 import { addedBytesMax } from '../jobs/claims/adding.ts';
 import { oldestAgeMs } from '../jobs/claims/statistics.ts';
 import { countOf, pageOf } from '../jobs/claims/tracked-commands.ts';
 import type { ReadJobs } from '../jobs/tracker.ts';
 import { rejection } from '../jobs/verdicts.ts';
-import { denialOf } from '../../core/server/apis/auth/access-control.ts';
-import { JobAccess } from './job-access.ts';
-import type { BrokerContext } from '../../core/server/apis/context.ts';
-import { serves } from '../../core/server/apis/serves.ts';
+import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../protocol/messages/list-jobs.ts';
+import { JOB_VERDICT, type JobResult, UpdateJobs } from '../protocol/messages/update-jobs.ts';
+import { JobAccess } from '../access/job-access.ts';
 
 export const updateJobs = serves(UpdateJobs, async (context, request, from) => {
   const { image, catchUp, jobs } = context;

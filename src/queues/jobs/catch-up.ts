@@ -2,13 +2,13 @@
 
 import { sleep } from '../../core/platform/time/retry.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { receiptRecord } from '../protocol/job-receipts.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
 } from '../protocol/messages/update-jobs.ts';
-import { receiptRecord } from '../protocol/job-receipts.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import type { RecordContent } from '../scheduler/routing.ts';

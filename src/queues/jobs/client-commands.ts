@@ -1,6 +1,7 @@
 /** The commands with which applications and operators add, change and remove jobs. Each can be retried. */
 
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import { childIdOf } from '../protocol/job-tracking.ts';
 import {
   FLOW_LIMITS,
   HELD_JOBS,
@@ -10,7 +11,6 @@ import {
   type JobResult,
   ONE_JOB,
 } from '../protocol/messages/update-jobs.ts';
-import { childIdOf } from '../protocol/job-tracking.ts';
 import type { Key } from '../trees/keys.ts';
 import type { Entry } from '../trees/tree.ts';
 import { parseOptions } from './job-format.ts';

@@ -4,6 +4,9 @@ import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/imag
 import { utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../core/protocol/feature-levels.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import { DELAY_HEADER_PREFIX, DELAY_MS_MAX } from '../protocol/delay-headers.ts';
+import { statusTopicOf } from '../protocol/job-tracking.ts';
 import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
 import {
   contentBytesOf,
@@ -14,9 +17,6 @@ import {
   type JobCommand,
   ONE_JOB,
 } from '../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER_PREFIX, DELAY_MS_MAX } from '../protocol/delay-headers.ts';
-import { statusTopicOf } from '../protocol/job-tracking.ts';
-import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { parseJson, parseOptions } from './job-format.ts';
 
 /** The headers that a job gains on its way to the queue, besides its id and its queue's name. */

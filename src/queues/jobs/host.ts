@@ -1,15 +1,15 @@
 /** What the jobs of one status topic need from their node. */
 
 import type { LeaderClient } from '../../core/cluster/metadata/leader-client.ts';
-import type { OwnerWriter } from '../metadata/share-grants.ts';
 import type { CallLimiter } from '../../core/platform/call-limiter.ts';
 import type { Erasure } from '../../core/platform/erasure.ts';
 import type { Isolation } from '../../core/platform/isolation.ts';
 import type { Disk, Random } from '../../core/platform/ports.ts';
 import type { KafkaError } from '../../core/protocol/errors/errors.ts';
-import type { PageCache } from '../trees/page-cache.ts';
+import type { OwnerWriter } from '../metadata/share-grants.ts';
 import type { FollowerHost } from '../scheduler/log-follower.ts';
 import type { TransactionalWriter } from '../scheduler/transactional-writer.ts';
+import type { PageCache } from '../trees/page-cache.ts';
 import type { JobMemory } from './memory-budget.ts';
 import type { RelayHost } from './relay.ts';
 

@@ -4,8 +4,8 @@
  * any size, so its commands are in the store, under a number that the transaction gets here.
  */
 
-import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import { decodeCommand } from '../protocol/job-tracking.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import type { Key } from '../trees/keys.ts';
 import { packRow, unpackRow } from '../trees/row-codec.ts';
 import type { Tree } from '../trees/tree.ts';

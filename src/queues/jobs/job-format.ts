@@ -1,9 +1,7 @@
 /** Converts jobs to and from the records of a status topic. Any producer can write there, so nothing is trusted. */
 
 import { readUtf8, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
-import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
-import { POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
-import { FLOW_LIMITS } from '../protocol/messages/update-jobs.ts';
+import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
 import {
   CONTENT_KEY_PREFIX,
   contentHeaders,
@@ -12,7 +10,9 @@ import {
   type StoredJobOptions,
   textBytes,
 } from '../protocol/job-tracking.ts';
-import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
+import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
+import { POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
+import { FLOW_LIMITS } from '../protocol/messages/update-jobs.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { copyOf, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 

@@ -13,8 +13,8 @@
 
 import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
 import { assert } from '../../core/platform/assert.ts';
-import type { Trees } from '../trees/tree-store.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
+import type { Trees } from '../trees/tree-store.ts';
 import { PriorityLine } from './priority-line.ts';
 import { assertTicket, hasTicket, ticketStateOf } from './ticket-state.ts';
 import { type FinalState, isFinal, type TicketPlace, type TrackedJob, WITH_FLOW } from './tracked-job.ts';

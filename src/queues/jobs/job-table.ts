@@ -5,13 +5,13 @@
  * must discard the table if that fails.
  */
 
+import type { Tracking } from '../protocol/job-tracking.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommand,
   type JobResult,
 } from '../protocol/messages/update-jobs.ts';
-import type { Tracking } from '../protocol/job-tracking.ts';
 import { END } from '../trees/keys.ts';
 import { Scan } from '../trees/scan.ts';
 import type { Trees } from '../trees/tree-store.ts';

@@ -9,8 +9,8 @@
 
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
 import { commandRecord, statusTopicOf, trackingText } from '../protocol/job-tracking.ts';
+import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import { MOVE_METRICS } from '../share/move-metrics.ts';

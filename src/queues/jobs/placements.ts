@@ -2,13 +2,8 @@
 
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
 import { findNewest } from '../../core/protocol/keys/key-lookup.ts';
-import {
-  CONTENT_KEY_PREFIX,
-  contentIn,
-  type JobContent,
-  textBytes,
-} from '../protocol/job-tracking.ts';
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
+import { CONTENT_KEY_PREFIX, contentIn, type JobContent, textBytes } from '../protocol/job-tracking.ts';
 import type { JobHost } from './host.ts';
 import type { RelaySource } from './relay.ts';
 import type { JobStore } from './store/job-store.ts';

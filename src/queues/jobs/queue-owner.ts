@@ -9,6 +9,7 @@ import { isTimeAgreed, isTimeGuessed, TIME_NOT_AGREED } from '../../core/platfor
 import { Deadlines } from '../../core/platform/time/deadlines.ts';
 import { mayStartDelay } from '../../core/platform/time/job-time.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
 import type { PartitionEnd } from '../protocol/messages/list-jobs.ts';
 import {
   JOB_COMMAND,
@@ -16,7 +17,6 @@ import {
   type JobCommand,
   type JobResult,
 } from '../protocol/messages/update-jobs.ts';
-import type { Partition } from '../../core/storage/replication/partition.ts';
 import { nextTurn } from '../scheduler/log-follower.ts';
 import { CatchUp } from './catch-up.ts';
 import { ClaimService } from './claims/claim-service.ts';

@@ -4,17 +4,12 @@
  */
 
 import type { GroupImage, MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { hasLeases, sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
-import {
-  isFinished,
-  overlapping,
-  RANGE_STATE,
-  type ShareProgress,
-} from '../metadata/share-ranges.ts';
 import { firstIndex } from '../../core/platform/binary-search.ts';
 import { LruMap } from '../../core/platform/lru-map.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { hasLeases, sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { isFinished, overlapping, RANGE_STATE, type ShareProgress } from '../metadata/share-ranges.ts';
 import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
 import { END, type Key } from '../trees/keys.ts';
 import { Scan } from '../trees/scan.ts';

@@ -14,10 +14,6 @@ import type { RequestOf } from '../../core/protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import { partitionOfKey } from '../../core/protocol/keys/murmur2.ts';
-import {
-  type DiscardShareRecords,
-  SHARE_RANGES_PER_REQUEST_MAX,
-} from '../protocol/messages/share-records.ts';
 import { DEAD_LETTER_HEADER, splitStack } from '../../core/protocol/topics/dead-letter-headers.ts';
 import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import { DELAY_HEADER, JOB_ID_HEADER } from '../protocol/delay-headers.ts';
@@ -28,9 +24,13 @@ import {
   trackedDelayKey,
   trackingText,
 } from '../protocol/job-tracking.ts';
+import {
+  type DiscardShareRecords,
+  SHARE_RANGES_PER_REQUEST_MAX,
+} from '../protocol/messages/share-records.ts';
+import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { END } from '../trees/keys.ts';
 import { StoreClosedError } from '../trees/page-file.ts';
-import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { TicketWrites } from './ticket-writes.ts';

@@ -8,9 +8,9 @@
 
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { textBytes } from '../protocol/job-tracking.ts';
+import type { RecordContent } from '../scheduler/routing.ts';
 import type { Tree } from '../trees/tree.ts';
 import type { Trees } from '../trees/tree-store.ts';
-import type { RecordContent } from '../scheduler/routing.ts';
 import { LONE_SURROGATE, parseJson } from './job-format.ts';
 import type { TicketPlace } from './tracked-job.ts';
 

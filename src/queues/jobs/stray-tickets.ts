@@ -9,8 +9,6 @@
  */
 
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { isFinished } from '../metadata/share-ranges.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { InvariantError } from '../../core/platform/assert.ts';
 import { firstIndex } from '../../core/platform/binary-search.ts';
@@ -20,8 +18,6 @@ import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { JOB_ID_HEADER } from '../protocol/delay-headers.ts';
-import { type Tracking, trackedDelayKey, trackingOf } from '../protocol/job-tracking.ts';
 import { AbortedBatches } from '../../core/protocol/reading/aborted-batches.ts';
 import { verifyFetched } from '../../core/protocol/reading/verify-fetched.ts';
 import {
@@ -32,6 +28,10 @@ import {
   splitBatches,
 } from '../../core/protocol/records/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../core/protocol/records/record-decoder.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { isFinished } from '../metadata/share-ranges.ts';
+import { JOB_ID_HEADER } from '../protocol/delay-headers.ts';
+import { type Tracking, trackedDelayKey, trackingOf } from '../protocol/job-tracking.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { JobHost } from './host.ts';
 import { POSITION_DELAY_MS } from './placements.ts';

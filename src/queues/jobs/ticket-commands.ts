@@ -4,9 +4,9 @@
  */
 
 import { backoffMs } from '../../core/platform/time/retry.ts';
+import { parseTracking } from '../protocol/job-tracking.ts';
 import { POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
 import { JOB_COMMAND, type JobCommand, type JobResult } from '../protocol/messages/update-jobs.ts';
-import { parseTracking } from '../protocol/job-tracking.ts';
 import { ERROR_CHARS_MAX, type JobMachine, type JobRules } from './job-machine.ts';
 import { hasTicket, isVacated, ticketStateOf } from './ticket-state.ts';
 import { copyOf, type JobState, type TicketPlace, TrackedJob } from './tracked-job.ts';

@@ -1,7 +1,7 @@
 /** The record of a tracked job, as its owner holds it in memory. */
 
-import type { JOB_STATES } from '../protocol/messages/list-jobs.ts';
 import type { JobContent, StoredJobOptions } from '../protocol/job-tracking.ts';
+import type { JOB_STATES } from '../protocol/messages/list-jobs.ts';
 import type { Row } from './store/rows.ts';
 
 export type JobState = (typeof JOB_STATES)[number];

@@ -9,13 +9,13 @@
 
 import { assert } from '../../core/platform/assert.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
-import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
-import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, textBytes } from '../protocol/job-tracking.ts';
 import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
+import { ASIDE_KEY_PREFIX, CONTENT_KEY_PREFIX, textBytes } from '../protocol/job-tracking.ts';
+import { JOB_STATES } from '../protocol/messages/list-jobs.ts';
+import type { RecordContent } from '../scheduler/routing.ts';
 import { END } from '../trees/keys.ts';
 import type { Entry, Tree } from '../trees/tree.ts';
 import type { Trees } from '../trees/tree-store.ts';
-import type { RecordContent } from '../scheduler/routing.ts';
 import { contentRecord, jobIn, parseJson, parseOptions, statusRecord } from './job-format.ts';
 import { RecentMap } from './store/recent-map.ts';
 import { Rows } from './store/rows.ts';

@@ -7,7 +7,6 @@
  * queues. `claims/` has the jobs without tickets, which workers claim from their owner.
  */
 
-import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { changedKeys } from '../../core/cluster/metadata/persistent-map.ts';
 import { CallLimiter } from '../../core/platform/call-limiter.ts';
@@ -16,11 +15,12 @@ import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
 import type { Meter } from '../../core/platform/ports.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import type { JobCommand } from '../protocol/messages/update-jobs.ts';
-import { statusTopicOf } from '../protocol/job-tracking.ts';
 import type { PartitionId } from '../../core/storage/replication/types.ts';
-import { PageCache } from '../trees/page-cache.ts';
+import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
+import { statusTopicOf } from '../protocol/job-tracking.ts';
+import type { JobCommand } from '../protocol/messages/update-jobs.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
+import { PageCache } from '../trees/page-cache.ts';
 import type { ClaimService } from './claims/claim-service.ts';
 import type { JobHost, JobPorts } from './host.ts';
 import type { JobTable } from './job-table.ts';

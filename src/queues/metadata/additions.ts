@@ -6,15 +6,15 @@
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import type { CreateTopicsRequest } from '../../core/protocol/messages/create-topics.ts';
-import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import { DEAD_LETTER_HEADER_PREFIX } from '../../core/protocol/topics/dead-letter-headers.ts';
+import { JOB_TARGETS, parseQueueTopic, queueTopicConfigs } from '../../core/protocol/topics/queue-names.ts';
+import type { Fields } from '../../core/security/admission.ts';
+import type { Configured } from '../../core/security/config-references.ts';
 import { DELAY_HEADER } from '../protocol/delay-headers.ts';
 import { JOB_COMMAND_NAMES, jobCommandActionOf } from '../protocol/job-actions.ts';
 import type { KeepRule, NewJob } from '../protocol/job-calls.ts';
 import { JOB_NAME_HEADER, jobKeyOf } from '../protocol/job-tracking.ts';
-import { JOB_TARGETS, parseQueueTopic, queueTopicConfigs } from '../../core/protocol/topics/queue-names.ts';
-import type { Fields } from '../../core/security/admission.ts';
-import type { Configured } from '../../core/security/config-references.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];
 type Headers = readonly { readonly key: string }[];

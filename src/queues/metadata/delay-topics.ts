@@ -1,9 +1,9 @@
 /** The configs and the partition count on which the scheduler relies in a delay topic. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';
 import { topicConfigOf } from '../../core/cluster/metadata/topic-config.ts';
 import { itemsOf } from '../../core/cluster/metadata/topic-config-definition.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 
 interface Config {
   readonly name: string;

@@ -1,29 +1,25 @@
 /** What queues add to the cluster metadata. */
 
+import type { MetadataFeature, MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { groupConfigs } from '../../core/cluster/metadata/sections/group-configs.ts';
+import { topicOrigins } from '../../core/cluster/metadata/sections/topic-origins.ts';
+import type { TopicImage } from '../../core/cluster/metadata/sections/topics.ts';
+import { linksQueues, preparesQueue } from './additions.ts';
 import {
   checkDelayConfigs,
   checkDelayPartitions,
   delayDefaultsFor,
   hasDelayTargets,
 } from './delay-topics.ts';
-import {
-  checkStatusConfigs,
-  checkStatusPartitions,
-  hasJobTargets,
-} from './status-topics.ts';
-import type { MetadataFeature, MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from './job-offsets.ts';
 import { isFollower } from './priority-leaders.ts';
 import { isQueue, queueOf } from './queue-topics.ts';
-import { groupConfigs } from '../../core/cluster/metadata/sections/group-configs.ts';
 import { keyUsage } from './sections/key-usage.ts';
 import { queueLimiters } from './sections/queue-limiters.ts';
 import { retiredJobTopics } from './sections/retired-job-topics.ts';
 import { shareState } from './sections/share-state.ts';
-import { topicOrigins } from '../../core/cluster/metadata/sections/topic-origins.ts';
-import type { TopicImage } from '../../core/cluster/metadata/sections/topics.ts';
 import { ownerValuesOf, shareConfigOf } from './share-config.ts';
-import { linksQueues, preparesQueue } from './additions.ts';
+import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
 
 declare module '../../core/cluster/metadata/sections/index.ts' {
   interface FeatureSections {

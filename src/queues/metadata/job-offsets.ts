@@ -1,12 +1,12 @@
 /** Keeps the offsets of a deleted queue or a lost primary, and thus the ids of jobs, from being used again. */
 
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { resumeOffsetAfter } from '../../core/protocol/recovery/offset-gaps.ts';
-import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { firstOffsetOf } from '../../core/cluster/metadata/sections/topics.ts';
 import { topicConfigOf } from '../../core/cluster/metadata/topic-config.ts';
+import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { resumeOffsetAfter } from '../../core/protocol/recovery/offset-gaps.ts';
+import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 
 /** Beyond this many names, those that were retired first are forgotten. */
 export const RETIRED_NAMES_MAX = 10_000;

@@ -5,9 +5,9 @@ import { parseShareConfig } from '../../core/cluster/metadata/group-config.ts';
 import { settingsOf, shareDefaultsOf } from '../../core/cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { SetValue } from '../../core/cluster/metadata/rules.ts';
+import { CONFIG_SOURCE } from '../../core/cluster/metadata/topic-config.ts';
 import type { OwnerLimits } from './sections/queue-limiters.ts';
 import { NO_LIMITS } from './sections/queue-limiters.ts';
-import { CONFIG_SOURCE } from '../../core/cluster/metadata/topic-config.ts';
 
 const BUILT_IN = parseShareConfig(new Map());
 

@@ -4,9 +4,9 @@
  * depends on the number of unfinished records and not on the distance between them.
  */
 
-import type { shareRange } from '../protocol/messages/write-share-state.ts';
 import { countOffsets, type OffsetGaps } from '../../core/protocol/recovery/offset-gaps.ts';
 import type { Infer } from '../../core/protocol/schema.ts';
+import type { shareRange } from '../protocol/messages/write-share-state.ts';
 import { bitsOf, bitsWithin, blockOf, countBits, forEachRun, hasBit } from './packed-ranges.ts';
 
 /** This many finished ranges in one block are packed. */

@@ -1,9 +1,9 @@
 /** The action of each call and command that a request to a queue can hold. */
 
 import type { CallAction } from '../../core/protocol/access/actions.ts';
+import type { JobChange } from './job-calls.ts';
 import type { JobCommand } from './messages/update-jobs.ts';
 import { JOB_COMMAND } from './messages/update-jobs.ts';
-import type { JobChange } from './job-calls.ts';
 
 /** The calls of `RunJobCalls`. All calls of `QueryJobs` have the action of that API. */
 export const JOB_CALL_ACTIONS: Readonly<Record<JobChange, CallAction>> = {

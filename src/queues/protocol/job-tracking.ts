@@ -5,8 +5,8 @@ import { PartsReader } from '../../core/protocol/encoding/message-parts.ts';
 import { packArrays, readMsgpack } from '../../core/protocol/encoding/msgpack.ts';
 import { compile } from '../../core/protocol/encoding/schema-compiler.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { type JobCommand, type JobCommandInput, jobCommand } from './messages/update-jobs.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import { type JobCommand, type JobCommandInput, jobCommand } from './messages/update-jobs.ts';
 
 /** Marks a record in a queue as a tracked job. */
 export const TRACKING_HEADER = 'odradek.job.tracking';

@@ -2,6 +2,8 @@
 
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
 import { readUtf8, utf8Bytes, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import type { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
@@ -12,8 +14,6 @@ import {
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
 } from '../protocol/delay-headers.ts';
-import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
-import type { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import { type CronRule, nextTick } from './cron.ts';
 import { type DelayEntry, type JobPosition, jobTagOf } from './delay-index.ts';
 import type { Digest } from './due-table.ts';

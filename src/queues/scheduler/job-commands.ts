@@ -9,7 +9,6 @@
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { readUtf8, utf8Bytes } from '../../core/protocol/bytes/utf8.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
-import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import { DELAY_HEADER, DELAY_ID_BYTES_MAX, JOB_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   commandRecord,
@@ -18,6 +17,7 @@ import {
   trackingOf,
   trackingText,
 } from '../protocol/job-tracking.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import type { OutgoingRecord } from './routing.ts';

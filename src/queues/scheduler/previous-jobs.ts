@@ -1,10 +1,10 @@
 /** Decides whether the job of a schedule's previous tick is unfinished, for schedules that skip ticks. */
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { isFinished } from '../metadata/share-ranges.ts';
 import { ERROR_CODE } from '../../core/protocol/errors/errors.ts';
 import { continuedEnd } from '../../core/protocol/recovery/lineage.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { isFinished } from '../metadata/share-ranges.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import { isWritable } from './routing.ts';

@@ -3,7 +3,6 @@
  * batches, so concurrent fetches cannot race. A miss that needs the disk wakes the fetches when it is loaded.
  */
 
-import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { assert } from '../../core/platform/assert.ts';
 import type { Timers } from '../../core/platform/ports.ts';
 import { sleep } from '../../core/platform/time/retry.ts';
@@ -12,6 +11,7 @@ import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { compressionOf, readBatchHeader } from '../../core/protocol/records/record-batch.ts';
 import type { AbortedTransaction } from '../../core/storage/log/producers/transactions.ts';
 import type { FetchedRecords, ReplicaLog } from '../../core/storage/replication/types.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { CachedBatch, type ReadRules } from './cached-batch.ts';
 import { byOffset, indexAt, NO_KEY } from './range-list.ts';
 import type { RecordSource, Run } from './selection.ts';

@@ -1,12 +1,10 @@
 /** A record batch that a share partition has read. Its records are parsed only if the header is not enough. */
 
-import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { writeInt16, writeInt32 } from '../../core/protocol/bytes/bytes.ts';
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { decompress, decompressIfCheap } from '../../core/protocol/codecs/decompression.ts';
 import { keyHashOf } from '../../core/protocol/keys/key-hash.ts';
-import { ATTEMPTS_HEADER } from '../protocol/delay-headers.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -16,6 +14,8 @@ import {
   type RecordBatchHeader,
 } from '../../core/protocol/records/record-batch.ts';
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
+import { ATTEMPTS_HEADER } from '../protocol/delay-headers.ts';
 import { NO_KEY, sizeOf } from './range-list.ts';
 import type { Run } from './selection.ts';
 

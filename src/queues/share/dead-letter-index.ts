@@ -8,11 +8,6 @@ import { SortedRows } from '../../core/platform/sorted-rows.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
-  DEAD_LETTER_ID_HEADERS,
-  deadLetterId,
-  deadLetterIdHash,
-} from '../protocol/dead-letter-id.ts';
-import {
   ATTRIBUTE,
   compressionOf,
   RecordBatchError,
@@ -21,6 +16,7 @@ import {
 } from '../../core/protocol/records/record-batch.ts';
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
+import { DEAD_LETTER_ID_HEADERS, deadLetterId, deadLetterIdHash } from '../protocol/dead-letter-id.ts';
 
 /** The number of dead letters in all indexes of a node. Each needs 20 to 40 bytes. */
 const ROWS_MAX = 2_000_000;

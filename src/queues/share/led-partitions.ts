@@ -2,12 +2,12 @@
 
 import { inOrder, inStableOrder } from '../../core/cluster/metadata/in-order.ts';
 import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
 import { ERROR_CODE, type ErrorName } from '../../core/protocol/errors/errors.ts';
 import type { Partition } from '../../core/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
 import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
 import type { ShareHost } from './partition/context.ts';
 import { readRulesOf, SharePartition } from './share-partition.ts';
 import { Permits } from './state-writer.ts';

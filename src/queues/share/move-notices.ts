@@ -4,11 +4,11 @@
  */
 
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { queueOf } from '../metadata/queue-topics.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
-import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
+import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { DEAD_LETTER_HEADER } from '../../core/protocol/topics/dead-letter-headers.ts';
 import { shortenedText, withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
 import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   commandRecord,
@@ -19,7 +19,7 @@ import {
   trackingOf,
   trackingText,
 } from '../protocol/job-tracking.ts';
-import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

@@ -1,24 +1,9 @@
 /** Reads failed records from their log, and builds their copies for the dead-letter topic and the delay topic. */
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import {
-  DEAD_LETTER_HEADER,
-  DEAD_LETTER_HEADER_PREFIX,
-  splitStack,
-} from '../../core/protocol/topics/dead-letter-headers.ts';
-import {
-  ATTEMPTS_HEADER,
-  DELAY_HEADER,
-  DELAY_HEADER_PREFIX,
-  JOB_EXCLUSIVE_HEADER,
-  JOB_ID_HEADER,
-  positionalJobId,
-  retryKeyOf,
-} from '../protocol/delay-headers.ts';
 import {
   compressionOf,
   lastOffsetOf,
@@ -28,6 +13,21 @@ import {
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import type { RecordData } from '../../core/protocol/records/record-decoder.ts';
+import {
+  DEAD_LETTER_HEADER,
+  DEAD_LETTER_HEADER_PREFIX,
+  splitStack,
+} from '../../core/protocol/topics/dead-letter-headers.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import {
+  ATTEMPTS_HEADER,
+  DELAY_HEADER,
+  DELAY_HEADER_PREFIX,
+  JOB_EXCLUSIVE_HEADER,
+  JOB_ID_HEADER,
+  positionalJobId,
+  retryKeyOf,
+} from '../protocol/delay-headers.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 

@@ -1,7 +1,7 @@
 /** A set of offsets as bitmaps of fixed blocks, at about one bit per offset. */
 
-import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { firstIndex } from '../../core/platform/binary-search.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
 
 const BLOCK_OFFSETS = 4_096;
 

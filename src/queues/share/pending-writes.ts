@@ -1,7 +1,7 @@
 /** Tracks what one share partition must still store, and the requests that wait for it. */
 
-import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
 import type { TransactionProducer } from './move-source.ts';
 import type { PendingTransaction } from './range-list.ts';
 import type { StateWrite } from './state-writer.ts';

@@ -1,9 +1,9 @@
 /** The unfinished records of a share partition, kept as sorted ranges of records that have the same state. */
 
+import { assert } from '../../core/platform/assert.ts';
 import { forEachRun } from '../metadata/packed-ranges.ts';
 import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
 import { type OffsetRange, RANGE_STATE } from '../metadata/share-ranges.ts';
-import { assert } from '../../core/platform/assert.ts';
 import { OffsetSet } from './offset-set.ts';
 
 /** Bounds the ranges that one request adds to the list. No member holds more records of a partition. */

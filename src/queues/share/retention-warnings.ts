@@ -2,13 +2,13 @@
 
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { gapsIn } from '../../core/cluster/metadata/lineage.ts';
-import { awaitsAdoption } from '../metadata/queue-topics.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { lagOf } from '../metadata/share-ranges.ts';
 import type { Logger, Platform } from '../../core/platform/ports.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
 import { countRecords } from '../../core/storage/log/reading/record-count.ts';
+import { awaitsAdoption } from '../metadata/queue-topics.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { lagOf } from '../metadata/share-ranges.ts';
 import { MOVE_METRICS } from './move-metrics.ts';
 
 /** The fraction of a topic's retention after which its unfinished records are reported. */

@@ -3,13 +3,10 @@
  * committed metadata, so it never deletes a job whose acknowledgement a failover could undo.
  */
 
+import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../backups/metadata/sections/backups.ts';
 import { isHeld } from '../../core/cluster/metadata/frozen-changes.ts';
 import type { MetadataImage, TopicImage } from '../../core/cluster/metadata/image.ts';
 import { inStableOrder } from '../../core/cluster/metadata/in-order.ts';
-import { awaitsAdoption, isQueue } from '../metadata/queue-topics.ts';
-import { BACKUP_MARGIN_MS, nextBackupStartMs } from '../../backups/metadata/sections/backups.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { neededByStandbys } from '../../mirrors/metadata/sections/standbys.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { ErasureSchedule } from '../../core/platform/erasure.ts';
 import type { Platform, Timer } from '../../core/platform/ports.ts';
@@ -18,6 +15,9 @@ import type { LogDirectory } from '../../core/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../core/storage/log/partition-log.ts';
 import { AgedOffsets } from '../../core/storage/log/retention/aged-offsets.ts';
 import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
+import { neededByStandbys } from '../../mirrors/metadata/sections/standbys.ts';
+import { awaitsAdoption, isQueue } from '../metadata/queue-topics.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { postponeOnError, RetentionWarnings, type SharedLog } from './retention-warnings.ts';
 
 /** A deletion costs several syncs, however little it frees. A thousand at once would stall the producers for seconds. */

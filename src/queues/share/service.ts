@@ -9,12 +9,8 @@
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
 
-import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
 import { deltaOf } from '../../core/cluster/metadata/delta.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../metadata/sections/share-state.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
-import { areAscending, type OffsetRange } from '../metadata/share-ranges.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import { isIsolated, isolate, isolateQuietly } from '../../core/platform/isolation.ts';
 import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
@@ -26,6 +22,14 @@ import { sleep } from '../../core/platform/time/retry.ts';
 import { SharedTimers } from '../../core/platform/time/shared-timers.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { NO_LEADER } from '../../core/protocol/messages/leader-hints.ts';
+import { countRecords } from '../../core/storage/log/reading/record-count.ts';
+import type { Partition } from '../../core/storage/replication/partition.ts';
+import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
+import type { ReplicaLog } from '../../core/storage/replication/types.ts';
+import { changedQueues, queuesNamedBy } from '../metadata/changed-queues.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
+import { areAscending, type OffsetRange } from '../metadata/share-ranges.ts';
 import {
   LISTED_KEYS_MAX,
   type ListShareKeysRequest,
@@ -48,10 +52,6 @@ import type {
   WriteShareStateRequest,
   WriteShareStateResponse,
 } from '../protocol/messages/write-share-state.ts';
-import { countRecords } from '../../core/storage/log/reading/record-count.ts';
-import type { Partition } from '../../core/storage/replication/partition.ts';
-import type { ReplicaManager } from '../../core/storage/replication/replica-manager.ts';
-import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { parseAcknowledgements } from './acknowledgements.ts';
 import { listKeys } from './fairness/key-backlogs.ts';
 import { LedPartitions } from './led-partitions.ts';

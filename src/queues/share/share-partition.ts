@@ -5,14 +5,14 @@
 
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
-import { type SharePartitionImage, truncated } from '../metadata/sections/share-state.ts';
-import { shareConfigOf } from '../metadata/share-config.ts';
 import { discardAfter, type Isolation, isolateQuietly } from '../../core/platform/isolation.ts';
 import type { Timer } from '../../core/platform/ports.ts';
 import { jobTimeMs } from '../../core/platform/time/job-time.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { Partition } from '../../core/storage/replication/partition.ts';
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
+import { type SharePartitionImage, truncated } from '../metadata/sections/share-state.ts';
+import { shareConfigOf } from '../metadata/share-config.ts';
 import { BatchCache } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
 import { FairPartition } from './fairness/fair-partition.ts';

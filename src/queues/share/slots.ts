@@ -6,12 +6,8 @@
  * slots forever, even from a higher priority.
  */
 
-import {
-  type QueueLimiterImage,
-  SLOT_POLL_MS,
-  shareOf,
-} from '../metadata/sections/queue-limiters.ts';
 import { assert } from '../../core/platform/assert.ts';
+import { type QueueLimiterImage, SLOT_POLL_MS, shareOf } from '../metadata/sections/queue-limiters.ts';
 
 /** A slot that no fetch has used after this long is returned. */
 const SPARE_MS_MAX = 100;

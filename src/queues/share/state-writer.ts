@@ -3,11 +3,11 @@
  * in flight at a time, and the changes that arrive meanwhile share the next one.
  */
 
-import type { Owner, OwnerWriter, Permits } from '../metadata/share-grants.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Clock, Logger, Meter, Timers } from '../../core/platform/ports.ts';
 import { Pause } from '../../core/platform/time/pause.ts';
 import { errorFor } from '../../core/protocol/errors/errors.ts';
+import type { Owner, OwnerWriter, Permits } from '../metadata/share-grants.ts';
 import {
   SHARE_WRITE_RANGES_MAX,
   type WriteShareStateRequest,

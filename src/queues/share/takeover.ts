@@ -4,9 +4,9 @@
  */
 
 import type { GroupMemberImage } from '../../core/cluster/metadata/image.ts';
+import { assert } from '../../core/platform/assert.ts';
 import { hasLeases } from '../metadata/sections/share-state.ts';
 import type { ShareRange } from '../metadata/share-ranges.ts';
-import { assert } from '../../core/platform/assert.ts';
 import { LEASE_GRACE_MS } from '../protocol/messages/share-acknowledge.ts';
 import type { Holder } from './range-list.ts';
 import type { Now, ShareWindow } from './window.ts';

@@ -6,14 +6,14 @@ import type { Timers } from '../../core/platform/ports.ts';
 import { jobTimeMs } from '../../core/platform/time/job-time.ts';
 import { Pause } from '../../core/platform/time/pause.ts';
 import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import { RecordBatchError } from '../../core/protocol/records/record-batch.ts';
+import type { ReserveResponse } from '../../core/storage/replication/fetch-purgatory.ts';
+import { DEFAULT_REPLICATION_LIMITS } from '../../core/storage/replication/types.ts';
 import {
   SHARE_ACQUIRE_MODE,
   type ShareFetchRequest,
   type ShareFetchResponse,
 } from '../protocol/messages/share-fetch.ts';
-import { RecordBatchError } from '../../core/protocol/records/record-batch.ts';
-import type { ReserveResponse } from '../../core/storage/replication/fetch-purgatory.ts';
-import { DEFAULT_REPLICATION_LIMITS } from '../../core/storage/replication/types.ts';
 import { hasPrecedingRetry } from './last-attempts.ts';
 import type { LedPartitions } from './led-partitions.ts';
 import { SHARE_METRICS } from './metrics.ts';

@@ -19,6 +19,7 @@
  */
 
 import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
+import { assert } from '../../core/platform/assert.ts';
 import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
 import {
   finishedRange,
@@ -28,7 +29,6 @@ import {
   RANGE_STATE,
   type ShareRange,
 } from '../metadata/share-ranges.ts';
-import { assert } from '../../core/platform/assert.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ACKNOWLEDGEMENT_ERROR_CHARS_MAX,

@@ -18,11 +18,11 @@ import { LogRateLimiter } from '../../core/platform/logging/log-rate-limiter.ts'
 import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
 import type { HttpRequest, HttpResponse, Platform } from '../../core/platform/ports.ts';
 import { HttpRouter } from '../../core/transport/http/http-router.ts';
-import { REGISTRY_METRICS } from './metrics.ts';
 import { RegistryError, registryErrors, TOO_LARGE } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { loadFormat } from './formats/index.ts';
 import { abridged, type SchemaLimits, TooExpensive } from './formats/work-budget.ts';
+import { REGISTRY_METRICS } from './metrics.ts';
 import { memoryOfBody } from './requests.ts';
 import { RawText, type RegistryRoute, registryRoutes } from './routes.ts';
 import { DEFAULT_CONTEXT } from './schema.ts';

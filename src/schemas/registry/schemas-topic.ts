@@ -4,11 +4,11 @@
  * offset that the node has read up to. After a conflict, the node catches up and evaluates the request again.
  */
 
+import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../../client/index.ts';
 import { AdminCalls } from '../../core/client/admin/calls.ts';
 import { check } from '../../core/client/admin/retry.ts';
 import { requestTopics } from '../../core/client/admin/topics.ts';
 import { LATEST_TIMESTAMP, listOffset } from '../../core/client/consumer/offset-resolver.ts';
-import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../../client/index.ts';
 import { TOO_LARGE } from '../../core/client/producer/sender-types.ts';
 import { asError } from '../../core/platform/as-error.ts';
 import type { Logger, Platform, Timers } from '../../core/platform/ports.ts';

@@ -16,7 +16,10 @@ import { RecordBatchError, readBatchHeader } from '../../core/protocol/records/r
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import { BROKER_METRICS } from '../../core/server/apis/metrics.ts';
 import type { RequestContext } from '../../core/server/apis/request-context.ts';
-import { type DecompressionLimiter, sharedOnce } from '../../core/server/apis/validation/decompression-limiter.ts';
+import {
+  type DecompressionLimiter,
+  sharedOnce,
+} from '../../core/server/apis/validation/decompression-limiter.ts';
 import { findSchemaIdFault, type IsRegistered } from './schema-ids.ts';
 
 /** The broker's interface to the schema registry. */

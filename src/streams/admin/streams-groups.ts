@@ -1,12 +1,5 @@
 /** Describes and resets stream processing applications, each of which is a streams group (KIP-1071). */
 
-import { OPERATION } from '../../core/protocol/access/access.ts';
-import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
-import {
-  type DescribedStreamsGroup,
-  StreamsGroupDescribe,
-} from '../../core/protocol/messages/streams-group-describe.ts';
-import { addTo } from '../../core/client/grouping.ts';
 import type { AdminCalls } from '../../core/client/admin/calls.ts';
 import { totalLag } from '../../core/client/admin/group-lag.ts';
 import type {
@@ -19,6 +12,13 @@ import type {
 } from '../../core/client/admin/operation-types.ts';
 import type { AdminRequests } from '../../core/client/admin/requests.ts';
 import { check, only } from '../../core/client/admin/retry.ts';
+import { addTo } from '../../core/client/grouping.ts';
+import { OPERATION } from '../../core/protocol/access/access.ts';
+import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
+import {
+  type DescribedStreamsGroup,
+  StreamsGroupDescribe,
+} from '../../core/protocol/messages/streams-group-describe.ts';
 import { lastSemanticsOf, rememberSemantics1 } from './streams-semantics.ts';
 
 /** Adds the topology and tasks to a group's consumer lag. */

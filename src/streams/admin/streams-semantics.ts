@@ -13,10 +13,10 @@
  * application with semantics 1 also has an empty marker topic.
  */
 
+import type { AdminRequests } from '../../core/client/admin/requests.ts';
+import { isRetriable } from '../../core/client/errors.ts';
 import type { Logger } from '../../core/platform/ports.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { isRetriable } from '../../core/client/errors.ts';
-import type { AdminRequests } from '../../core/client/admin/requests.ts';
 
 /**
  * The rules that decide the results of a streams application.

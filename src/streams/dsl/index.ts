@@ -2,8 +2,8 @@
 
 import type { StoreRow as Row } from '../topology/types.ts';
 
-export type { Semantics } from '../admin/streams-semantics.ts';
 export { Decimal } from '../../values/numbers.ts';
+export type { Semantics } from '../admin/streams-semantics.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
 export type {
   AggregateResult,

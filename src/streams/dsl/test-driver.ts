@@ -1,6 +1,5 @@
 /** Runs a topology without a cluster, with the same operators, stores and encodings as in production. */
 
-import type { Semantics } from '../admin/streams-semantics.ts';
 import { type JsonContext, type JsonOptions, jsonOptions } from '../../core/client/json-options.ts';
 import { checkedLater, editionRule, integer, ofType, rule } from '../../core/client/option-rules.ts';
 import { type Deserializer, forClient, json, type Serializer, string } from '../../core/client/serde.ts';
@@ -8,6 +7,7 @@ import { type EditionOption, withEdition } from '../../core/platform/editions.ts
 import { murmur2 } from '../../core/protocol/keys/murmur2.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import { KEY_NULL_HEADER, VIEW_HEADER } from '../../values/column-headers.ts';
+import type { Semantics } from '../admin/streams-semantics.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { SINK_HEADERS } from '../operators/key-headers.ts';
 import { keyBytesOf } from '../operators/topics.ts';

@@ -3,10 +3,10 @@
  * and describes the state that belongs to these offsets.
  */
 
-import { SEMANTICS_1_WORD, type Semantics } from '../admin/streams-semantics.ts';
 import { string } from '../../core/client/serde.ts';
 import { murmur2 } from '../../core/protocol/keys/murmur2.ts';
 import { countOffsets, type OffsetGaps } from '../../core/protocol/recovery/offset-gaps.ts';
+import { SEMANTICS_1_WORD, type Semantics } from '../admin/streams-semantics.ts';
 import type { Revision, StoreSpec, Subtopology } from '../topology/types.ts';
 import { resetAdvice, StreamsError } from './failures.ts';
 import type { Settings } from './options.ts';

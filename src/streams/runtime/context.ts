@@ -1,8 +1,8 @@
 /** What the parts of an instance share, and their common handling of failed records. */
 
 import type { Admin } from '../../client/admin/admin.ts';
-import type { Semantics } from '../admin/streams-semantics.ts';
 import type { Cluster } from '../../core/client/cluster/cluster.ts';
+import type { Semantics } from '../admin/streams-semantics.ts';
 import { ProcessingError } from '../errors.ts';
 import type { RawRecord, Topology } from '../topology/types.ts';
 import type { CodeId } from './code-id.ts';

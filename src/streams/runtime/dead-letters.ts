@@ -6,8 +6,8 @@ import { headersOf, type SerializedRecord } from '../../core/client/producer/rec
 import { TOO_LARGE } from '../../core/client/producer/sender-types.ts';
 import { asError, asText } from '../../core/platform/as-error.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
+import { withErrorFitted } from '../../core/protocol/topics/dead-letter-size.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { RawRecord } from '../topology/types.ts';
 import { RestartError, reasonOf } from './failures.ts';

@@ -1,6 +1,5 @@
 /** The options of a stream processing application, and their defaults. */
 
-import type { Semantics } from '../admin/streams-semantics.ts';
 import { ClientError } from '../../core/client/errors.ts';
 import { withLimits } from '../../core/client/limits.ts';
 import {
@@ -17,6 +16,7 @@ import {
 } from '../../core/client/option-rules.ts';
 import { withEdition } from '../../core/platform/editions.ts';
 import { COMPRESSION, type CompressionName } from '../../core/protocol/codecs/compression.ts';
+import type { Semantics } from '../admin/streams-semantics.ts';
 import { SEMANTICS_RULE, VIEW_RULES, type ViewOptions } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';

@@ -1,5 +1,8 @@
 /** Decides at start with which semantics an instance runs: those of the option, or else those that the application has. */
 
+import { isRetriable } from '../../core/client/errors.ts';
+import { EDITION } from '../../core/platform/editions.ts';
+import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
   lastSemanticsOf,
   rememberSemantics1,
@@ -7,9 +10,6 @@ import {
   semanticsOfCommit,
   semanticsTopicOf,
 } from '../admin/streams-semantics.ts';
-import { isRetriable } from '../../core/client/errors.ts';
-import { EDITION } from '../../core/platform/editions.ts';
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { Committed } from './changes.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';

@@ -1,6 +1,10 @@
 /** The values of the option `storage`, and its default. */
 
-import { defaultStateDirectory, openCacheFiles, removeAbandoned } from '../../core/platform/disk/cache-files.ts';
+import {
+  defaultStateDirectory,
+  openCacheFiles,
+  removeAbandoned,
+} from '../../core/platform/disk/cache-files.ts';
 import { LmdbTables } from '../../core/platform/disk/lmdb-tables.ts';
 import { nodeMemory } from '../../core/platform/process/memory.ts';
 import { DiskTables } from '../state/disk/tables.ts';

@@ -1,8 +1,8 @@
 /** The contract between a topology, which is synchronous, and the runtime or test driver that runs it. */
 
-import type { Semantics } from '../admin/streams-semantics.ts';
 import type { Isolate } from '../../core/platform/ports.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
+import type { Semantics } from '../admin/streams-semantics.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';

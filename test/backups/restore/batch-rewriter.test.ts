@@ -1,9 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  BatchRewriter,
-  TransactionRanges,
-} from '../../../src/backups/runner/restore/batch-rewriter.ts';
+import { BatchRewriter, TransactionRanges } from '../../../src/backups/runner/restore/batch-rewriter.ts';
 import { PointInTime } from '../../../src/backups/runner/restore/point-in-time.ts';
 import {
   ATTRIBUTE,

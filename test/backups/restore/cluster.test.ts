@@ -1,7 +1,7 @@
 /** Restores of a whole cluster into another one. */
 import { expect, test } from 'vitest';
-import { string, UnrecoverableError } from '../../../src/client/index.ts';
 import { runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { string, UnrecoverableError } from '../../../src/client/index.ts';
 import { inCluster, valuesOf } from './support.ts';
 
 const at = (partition: number) => ({ topic: 't', partition });

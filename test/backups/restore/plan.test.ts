@@ -1,13 +1,13 @@
 /** The plan of a restore: what it predicts, what it rejects, and where consumers continue. */
 import { describe, expect, test } from 'vitest';
-import { lastSemanticsOf } from '../../../src/streams/admin/streams-semantics.ts';
-import { string } from '../../../src/client/index.ts';
 import { entryName, spareName } from '../../../src/backups/runner/catalog.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { verifyBackup } from '../../../src/backups/runner/inspect.ts';
 import { segmentsOf } from '../../../src/backups/runner/manifest.ts';
 import { runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { string } from '../../../src/client/index.ts';
 import { ArchivedObjectError } from '../../../src/core/storage/object-store/object-store.ts';
+import { lastSemanticsOf } from '../../../src/streams/admin/streams-semantics.ts';
 import { inCluster, type Scene, valuesOf } from './support.ts';
 
 const DAY_MS = 86_400_000;

@@ -2,12 +2,12 @@
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { expect, onTestFinished, test } from 'vitest';
-import { Odradek, string } from '../../../src/client/node.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { Odradek, string } from '../../../src/client/node.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { follow, http, originOf } from '../../http/support.ts';
 import { MemoryObjectStore } from '../../core/storage/object-store/memory-store.ts';
+import { follow, http, originOf } from '../../http/support.ts';
 import { inCluster } from './support.ts';
 
 const write = (cluster: TestCluster, topic: string, value: string) =>

@@ -2,10 +2,10 @@ import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { string } from '../../../src/client/index.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import type { RestoreOptions } from '../../../src/backups/runner/restore/options.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { string } from '../../../src/client/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../../src/client/admin/operations.ts';
 import '../../../src/queues/client/admin/queues.ts';

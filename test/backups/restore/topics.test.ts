@@ -1,26 +1,22 @@
 /** Restores of single topics into a running cluster, and restores that are interrupted. */
 
 import { expect, test } from 'vitest';
-import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
-import { segmentsOf } from '../../../src/backups/runner/manifest.ts';
-import {
-  cancelRestore,
-  listRestores,
-  runRestore,
-} from '../../../src/backups/runner/restore/restore.ts';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
-import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
-import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import {
   BeginRestore,
   EndRestore,
   RestoreRecords,
   RestoreState,
 } from '../../../src/backups/protocol/messages/restore.ts';
+import { segmentsOf } from '../../../src/backups/runner/manifest.ts';
+import { cancelRestore, listRestores, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import { readBatchHeader } from '../../../src/core/protocol/records/record-batch.ts';
 import { encodeMarker } from '../../../src/core/protocol/records/transaction-marker.ts';
 import { BatchPacker } from '../../../src/core/storage/log/compaction/batch-packer.ts';
 import { ObjectStoreError } from '../../../src/core/storage/object-store/object-store.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { inCluster, type Scene, valuesOf } from './support.ts';
 
 const COPY = { topics: ['t'], newName: 'copy' };

@@ -5,7 +5,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import {
+  COMPRESSION,
+  loadCompressor,
+  setCodecLoader,
+} from '../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
 import type { Deployment } from './deployment.ts';
 import { MisbehavingUser, type Outcomes } from './misbehaving-user.ts';

@@ -11,8 +11,8 @@ import { InitProducerId } from '../../../src/core/protocol/messages/init-produce
 import { FROM, Subscribe, type SubscribeRequest } from '../../../src/core/protocol/messages/subscribe.ts';
 import type { ProducerStamp } from '../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
-import { times } from '../../fuzz/harness/draw.ts';
 import { encode, failureIn } from '../../core/server/support/raw-client.ts';
+import { times } from '../../fuzz/harness/draw.ts';
 import {
   addressOf,
   CONNECTIONS_PER_ADDRESS_MAX,

@@ -2,7 +2,6 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LiveClient, type Table } from '../../../src/live/client/live-client.ts';
 import type { Odradek, Producer } from '../../../src/client/node.ts';
 import { asError } from '../../../src/core/platform/as-error.ts';
 import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
@@ -10,6 +9,7 @@ import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 import type { Pem } from '../../../src/core/transport/tcp/tls.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { LiveClient, type Table } from '../../../src/live/client/live-client.ts';
 import { addressOf, type Deployment, httpRequest, PROXY_ADDRESS, TOPIC, tokenOf } from './deployment.ts';
 
 const ROWS = 20;

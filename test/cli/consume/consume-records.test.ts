@@ -5,8 +5,8 @@ import {
   consumeRecords,
   type RecordSource,
 } from '../../../src/cli/consume/consume-records.ts';
-import type { EndGoal } from '../../../src/core/client/consumer/end-watch.ts';
 import type { PartitionOffset, TopicPartition } from '../../../src/client/node.ts';
+import type { EndGoal } from '../../../src/core/client/consumer/end-watch.ts';
 
 const record = (partition: number, offset: number): BytesRecord => ({
   topic: 't',

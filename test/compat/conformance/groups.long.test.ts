@@ -3,8 +3,8 @@
 import { AssignerProtocol, type Cluster, Kafka, logLevel, type Broker as TypedBroker } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
-import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { StreamsGroupHeartbeat } from '../../../src/core/protocol/messages/streams-group-heartbeat.ts';
+import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 import { hasJava } from '../kafka-jars.ts';
 import { type Brokers, IS_KAFKA, START_TIMEOUT_MS, startBrokers } from './brokers.ts';

@@ -1,10 +1,10 @@
 /** No connection resolves a name that another role controls, and the user's own objects keep their search path. */
 import pg from 'pg';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { checkSource, removeSource, resyncSource } from '../../../src/connectors/sources/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { hasPgBouncer, startPgBouncer } from '../../counterparts/pgbouncer.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { sinkRecord } from '../sinks/records.ts';

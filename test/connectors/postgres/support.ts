@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Connection } from '../../../src/connectors/sources/postgres/connection.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { TableWriter } from '../sinks/postgres-support.ts';
 
 export interface Proxy {

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { mirrorSettingsOf } from '../../../src/mirrors/runner/settings.ts';
 import { parseConfig } from '../../../src/connectors/runtime/config-file.ts';
 import { kinds } from '../../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { withVariables } from '../../../src/core/platform/text/config-yaml.ts';
 import { resolveConfig } from '../../../src/core/server/config/config-sources.ts';
+import { mirrorSettingsOf } from '../../../src/mirrors/runner/settings.ts';
 
 test('substitutes environment variables in every string, and reports a missing variable', () => {
   const config = {

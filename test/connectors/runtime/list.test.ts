@@ -1,14 +1,14 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connectorsText } from '../../../src/cli/commands/connectors.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { NewAclEntry, Odradek } from '../../../src/client/node.ts';
-import { isSinkCommit } from '../../../src/core/client/sink-commits.ts';
 import { mirrorOf, sourceOf } from '../../../src/connectors/runtime/list/describe.ts';
 import { type ListOptions, listConnectors } from '../../../src/connectors/runtime/list/list.ts';
 import { SINK_ADVICE, SinkError } from '../../../src/connectors/sinks/errors.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { isSinkCommit } from '../../../src/core/client/sink-commits.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { owner, security } from '../../core/server/support/owner.ts';

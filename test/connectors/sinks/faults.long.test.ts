@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type Odradek, string } from '../../../src/client/node.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { type Failure, SharedData, SharedStore } from './shared-store.ts';

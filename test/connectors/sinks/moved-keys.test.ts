@@ -1,12 +1,12 @@
 /** After partitions were added, the tombstone of a key can be applied before its older value. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { text } from '../../../src/client/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { type Config, MemoryObjectStore, settingsOf, storeOn } from './files/support.ts';

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { listConnectors } from '../../../src/connectors/runtime/list/list.ts';
 import { type SinkConfig, sink } from '../../../src/connectors/sinks/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 
 export const WAIT = { timeout: 120_000, interval: 200 };

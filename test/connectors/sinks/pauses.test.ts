@@ -1,13 +1,13 @@
 /** `onFailure: pause`. The offset metadata on which exactly-once delivery depends must survive a pause. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
-import { TaskLoop } from '../../../src/core/client/task-loop.ts';
-import type { TopicPartition } from '../../../src/core/client/topic-partition.ts';
 import { FileStore } from '../../../src/connectors/sinks/files/store.ts';
 import { AccessDenied } from '../../../src/connectors/sinks/files/write-once-store.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
+import { TaskLoop } from '../../../src/core/client/task-loop.ts';
+import type { TopicPartition } from '../../../src/core/client/topic-partition.ts';
 import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
 import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { MemoryObjectStore, storeOn } from './files/support.ts';

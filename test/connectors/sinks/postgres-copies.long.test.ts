@@ -2,11 +2,11 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { stateOf } from '../../../src/connectors/postgres/sql-states.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { usePostgres } from './postgres-support.ts';
 import { sinkRecord } from './records.ts';

@@ -1,10 +1,10 @@
 /** A sink that has missed tombstones stops, until an operator accepts the loss. */
 
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { listConnectors } from '../../../src/connectors/runtime/list/list.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { AlterMissedDeletions } from '../../../src/core/protocol/messages/missed-deletions.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';

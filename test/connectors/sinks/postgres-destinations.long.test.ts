@@ -1,15 +1,15 @@
 /** A sink whose table or positions are gone, or whose table is ahead of a restored topic, copies again or stops. */
 
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import type { Odradek } from '../../../src/client/node.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import type { Odradek } from '../../../src/client/node.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
-import { hasPostgres } from '../../counterparts/postgres.ts';
 import { MemoryObjectStore } from '../../core/storage/object-store/memory-store.ts';
+import { hasPostgres } from '../../counterparts/postgres.ts';
 import { useSinks } from './pause-support.ts';
 import { usePostgres } from './postgres-support.ts';
 

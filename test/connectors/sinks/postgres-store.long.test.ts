@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { avro } from '../../../src/schemas/serdes/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';

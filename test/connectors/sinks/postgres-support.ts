@@ -1,10 +1,10 @@
 /** Drives the PostgreSQL store as the sink does, and reads back what PostgreSQL has. */
 import pg from 'pg';
 import { afterAll, beforeAll } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Postgres } from '../../counterparts/postgres.ts';
 import { sinkRecord } from './records.ts';
 

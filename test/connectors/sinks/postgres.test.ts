@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { faultOf } from '../../../src/connectors/postgres/sql-states.ts';
 import { parseArray } from '../../../src/connectors/sinks/postgres/containers.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { sinkRecord } from './records.ts';
 
 test.each([

@@ -1,16 +1,16 @@
 /** Sinks continue after a restore, with every restored and every new record exactly once. */
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { type Odradek, string } from '../../../src/client/node.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import type { RestoreOptions } from '../../../src/backups/runner/restore/options.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import { type Odradek, string } from '../../../src/client/node.ts';
 import { openSearch } from '../../../src/connectors/sinks/opensearch/index.ts';
 import { GenerationStore } from '../../../src/connectors/sinks/restored-topics.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { MemoryObjectStore as BackupStore } from '../../core/storage/object-store/memory-store.ts';

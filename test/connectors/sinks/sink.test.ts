@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type Odradek, string, text } from '../../../src/client/node.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from '../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { avro } from '../../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

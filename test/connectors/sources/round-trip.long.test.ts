@@ -2,11 +2,11 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { fileKeys } from '../../../src/connectors/sinks/files/settings.ts';
 import { FileStore } from '../../../src/connectors/sinks/files/store.ts';
 import { preview, type SinkConfig, sink } from '../../../src/connectors/sinks/index.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { MemoryObjectStore } from '../sinks/files/support.ts';
 import { sinkRecord } from '../sinks/records.ts';

@@ -1,11 +1,11 @@
 /** With `standbyMirror`, a source continues on a standby cluster after a forced promotion, and loses and repeats nothing. */
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { type SourceConfig, source } from '../../../src/connectors/sources/index.ts';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { runMirror } from '../../../src/mirrors/runner/mirror.ts';
 import { promote } from '../../../src/mirrors/runner/promote.ts';
 import { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
 import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
-import { type SourceConfig, source } from '../../../src/connectors/sources/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { hasPostgres } from '../../counterparts/postgres.ts';
 import { Fixture, PLAIN, readTopic, useServers } from './support.ts';

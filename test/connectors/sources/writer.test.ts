@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { entriesOf } from '../../../src/client/admin/roles.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek, string, text } from '../../../src/client/node.ts';
 import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { Writer } from '../../../src/connectors/sources/writer.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../src/core/platform/metrics/silent-meter.ts';
 import { stampOf } from '../../../src/core/protocol/reading/progress.ts';
 import { startCluster } from '../../../src/testing/index.ts';

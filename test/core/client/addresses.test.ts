@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { NodeDirectory } from '../../../src/core/client/cluster/node-directory.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { NodeDirectory } from '../../../src/core/client/cluster/node-directory.ts';
 
 test.each([
   ['by the scheme of the bootstrap address', 'wss://a:1', false, 'wss://b:2'],

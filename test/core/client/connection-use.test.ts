@@ -1,12 +1,12 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { LiveClient } from '../../../src/live/client/live-client.ts';
 import { Odradek } from '../../../src/client/node.ts';
 import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
 import type { ConnectionHandlers, Dialer } from '../../../src/core/platform/ports.ts';
 import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
-import { startCluster } from '../../../src/testing/index.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { LiveClient } from '../../../src/live/client/live-client.ts';
+import { startCluster } from '../../../src/testing/index.ts';
 
 const cluster = await startCluster({ topics: ['events'] });
 const { bootstrap } = cluster;

@@ -3,10 +3,10 @@
 import { expect, test, vi } from 'vitest';
 // The admin client loads this on demand, which virtual time does not wait for.
 import '../../../src/client/admin/operations.ts';
+import { Admin, Odradek } from '../../../src/client/node.ts';
 import { ClientContext } from '../../../src/core/client/client-context.ts';
 import { CoreClient } from '../../../src/core/client/core-client.ts';
 import { createCoreClient } from '../../../src/core/client/core-node.ts';
-import { Admin, Odradek } from '../../../src/client/node.ts';
 import { ERROR_CHARS_MAX } from '../../../src/core/client/error-report.ts';
 import { string } from '../../../src/core/client/serde.ts';
 import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../../src/queues/protocol/messages/share-acknowledge.ts';

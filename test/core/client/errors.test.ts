@@ -1,6 +1,11 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
-import { ClientError, DeliveryError, LogTruncationError, OffsetResetError } from '../../../src/core/client/errors.ts';
+import {
+  ClientError,
+  DeliveryError,
+  LogTruncationError,
+  OffsetResetError,
+} from '../../../src/core/client/errors.ts';
 import { SendManyError } from '../../../src/core/client/producer/delivery.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 

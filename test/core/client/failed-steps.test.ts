@@ -3,8 +3,8 @@ import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { FakeTime } from '../cluster/coordinator/support/fakes.ts';
 

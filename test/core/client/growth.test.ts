@@ -4,8 +4,8 @@
  */
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { NodeLinks } from '../../../src/core/client/cluster/node-links.ts';
 import { string } from '../../../src/client/index.ts';
+import { NodeLinks } from '../../../src/core/client/cluster/node-links.ts';
 import { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { range, simulatedQueue } from '../../queues/client/simulated-queue.ts';
 

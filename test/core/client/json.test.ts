@@ -1,9 +1,9 @@
 /** The client option `json`, and values with bigints or NaN, on every path of a client. */
 
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { OdradekLive } from '../../../src/client/live/node.ts';
 import { type JsonOptions, json, UnrecoverableError } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { errorText } from '../../../src/core/client/error-report.ts';
 import { jobIn, statusRecord } from '../../../src/queues/jobs/job-format.ts';
 import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';

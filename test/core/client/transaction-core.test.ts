@@ -2,14 +2,20 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type ProducerIdentity, TransactionCore } from '../../../src/core/client/producer/transaction-core.ts';
+import {
+  type ProducerIdentity,
+  TransactionCore,
+} from '../../../src/core/client/producer/transaction-core.ts';
 import { addPartitions } from '../../../src/core/cluster/coordinator/transactions/add-to-transaction.ts';
-import { complete, endTransaction } from '../../../src/core/cluster/coordinator/transactions/end-transaction.ts';
+import {
+  complete,
+  endTransaction,
+} from '../../../src/core/cluster/coordinator/transactions/end-transaction.ts';
 import { TRANSACTION_LIMITS } from '../../../src/core/cluster/coordinator/transactions/limits.ts';
 import { initProducer } from '../../../src/core/cluster/coordinator/transactions/producers.ts';
 import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { topicRecords } from '../cluster/coordinator/support/fakes.ts';
 
 const ID = 'payments';

@@ -2,9 +2,6 @@
 
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
-import type { ConsumerOptions } from '../../../src/core/client/consumer/options.ts';
 import {
   BatchLimitError,
   DeserializationError,
@@ -12,6 +9,9 @@ import {
   json,
   text,
 } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
+import type { ConsumerOptions } from '../../../src/core/client/consumer/options.ts';
 import { crc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
 import { COMPRESSION, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';

@@ -2,7 +2,10 @@ import pino from 'pino';
 import * as v from 'valibot';
 import { expect, test } from 'vitest';
 import * as z from 'zod';
-import { partialFingerprintOf, portableFingerprintOf } from '../../../src/core/platform/process/fingerprint.ts';
+import {
+  partialFingerprintOf,
+  portableFingerprintOf,
+} from '../../../src/core/platform/process/fingerprint.ts';
 
 class Rounding {
   readonly #step = 1;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { NODES_ONLY } from '../../../src/core/protocol/access/access.ts';
 import { API_ACTIONS, apiActionOf } from '../../../src/core/protocol/access/actions.ts';
-import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { jobCallActionOf, jobCommandActionOf } from '../../../src/queues/protocol/job-actions.ts';
+import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { declaredApis } from './support/declared-apis.ts';
 
 const apis = [...declaredApis.values()];

@@ -30,7 +30,10 @@ const entry = `
 
 test('encodes and decodes', async () => {
   const bundle = await build({
-    stdin: { contents: entry, resolveDir: fileURLToPath(new URL('../../../src/core/protocol', import.meta.url)) },
+    stdin: {
+      contents: entry,
+      resolveDir: fileURLToPath(new URL('../../../src/core/protocol', import.meta.url)),
+    },
     bundle: true,
     write: false,
     platform: 'browser',

@@ -11,7 +11,12 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../src/core/protocol/encoding/codec.ts';
-import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../../src/core/protocol/encoding/msgpack.ts';
+import {
+  DEPTH_MAX,
+  ELEMENTS_MAX,
+  packArrays,
+  readMsgpack,
+} from '../../../src/core/protocol/encoding/msgpack.ts';
 import { ProtocolError } from '../../../src/core/protocol/errors/protocol-error.ts';
 import { runs } from '../../runs.ts';
 import { anyValue, join } from './support/arbitrary.ts';

@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { BatchLimitError, decodeRecords, iterateRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import {
+  BatchLimitError,
+  decodeRecords,
+  iterateRecords,
+} from '../../../src/core/protocol/records/record-decoder.ts';
 import { rawBatch, recordWithHeaders } from './support/raw-batches.ts';
 
 const threeRecords = rawBatch(Buffer.concat([0, 1, 2].map((delta) => recordWithHeaders(2, delta))), 3);

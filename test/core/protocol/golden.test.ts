@@ -13,7 +13,10 @@ import {
   stampBatch,
   verifyBatch,
 } from '../../../src/core/protocol/records/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import {
+  RecordBatchBuilder,
+  type RecordInput,
+} from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
 
 interface Case {

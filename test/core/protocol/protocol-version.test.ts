@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { api } from '../../../src/core/protocol/api.ts';
 import {
   decodeRequestBody,
@@ -12,6 +11,7 @@ import {
 import { readMsgpack } from '../../../src/core/protocol/encoding/msgpack.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { array, bytes, int32, type Schema, string, struct } from '../../../src/core/protocol/schema.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { declaredApis } from './support/declared-apis.ts';
 
 const Grown = api({

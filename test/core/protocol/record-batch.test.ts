@@ -10,7 +10,10 @@ import {
   stampProducer,
   verifyBatch,
 } from '../../../src/core/protocol/records/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import {
+  RecordBatchBuilder,
+  type RecordInput,
+} from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { decodeRecords, type RecordData } from '../../../src/core/protocol/records/record-decoder.ts';
 import { batchOf, records } from './support/records.ts';
 

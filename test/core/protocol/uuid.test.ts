@@ -1,6 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isUuid, uuidFrom, uuidFromBytes, uuidToBytes, ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
+import {
+  isUuid,
+  uuidFrom,
+  uuidFromBytes,
+  uuidToBytes,
+  ZERO_UUID,
+} from '../../../src/core/protocol/bytes/uuid.ts';
 
 const sixteen = fc.uint8Array({ minLength: 16, maxLength: 16 });
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { bytesOf, textOf, toBase64 } from '../../../src/core/protocol/access/scram.ts';
 import { FakeCredentials } from '../../../src/core/security/fake-credentials.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 const NAMES = Array.from({ length: 400 }, (_, index) => `nobody-${index}`);
 const BY_JAVA = { salt: bytesOf('1k3v9x0q7m2c8b5n4z6w1a0s9d'), iterations: 8192 };

@@ -5,12 +5,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { AnyApi } from '../../../src/core/protocol/api.ts';
 import { COMPRESSION, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
-import { ListShareKeys } from '../../../src/queues/protocol/messages/list-share-keys.ts';
-import { ShareFetch } from '../../../src/queues/protocol/messages/share-fetch.ts';
-import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { AccessControl } from '../../../src/core/server/apis/auth/access-control.ts';
 import { OPERATIONS } from '../../../src/http/operations.ts';
+import { ListShareKeys } from '../../../src/queues/protocol/messages/list-share-keys.ts';
+import { ShareFetch } from '../../../src/queues/protocol/messages/share-fetch.ts';
+import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { originOf, tokenOf } from '../../http/support.ts';
 import { APIS, aimedRequest, carriesBytes } from './isolation/api-requests.ts';

@@ -2,10 +2,10 @@
 
 import { SignJWT } from 'jose';
 import { expect, onTestFinished, test } from 'vitest';
-import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
-import { encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { createBackup } from '../../../src/backups/runner/create.ts';
 import { planRestore, runRestore } from '../../../src/backups/runner/restore/restore.ts';
+import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
+import { encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { ConsumerGroupHeartbeat } from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 import { CreateAcls } from '../../../src/core/protocol/messages/create-acls.ts';

@@ -7,7 +7,12 @@ import {
   keyPatternProblem,
   parseKeyPattern,
 } from '../../../src/core/cluster/metadata/key-pattern.ts';
-import { hasKeys, type KeyScope, keyMatcher, scopeOf as scopeWith } from '../../../src/core/security/key-scope.ts';
+import {
+  hasKeys,
+  type KeyScope,
+  keyMatcher,
+  scopeOf as scopeWith,
+} from '../../../src/core/security/key-scope.ts';
 import { ANONYMOUS, type Principal } from '../../../src/core/security/principal.ts';
 
 const RULES = { hasStructuredClaims: true, keysPerPatternMax: 4 };

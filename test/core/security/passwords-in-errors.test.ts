@@ -2,13 +2,13 @@
 import { expect, test, vi } from 'vitest';
 import { connectionProblem } from '../../../src/cli/connection.ts';
 import { run } from '../../../src/cli/run.ts';
-import { addressesOf } from '../../../src/core/client/options.ts';
 import { checkEncoding, connectionsFor } from '../../../src/connectors/postgres/ssl-modes.ts';
 import { kinds } from '../../../src/connectors/sinks/kinds.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
+import { addressesOf } from '../../../src/core/client/options.ts';
 import { mayHoldPassword, withoutPasswords } from '../../../src/core/platform/text/passwords.ts';
-import { RegistryHttp } from '../../../src/schemas/serdes/registry-http.ts';
 import { resolveConfig } from '../../../src/core/server/config/config-sources.ts';
+import { RegistryHttp } from '../../../src/schemas/serdes/registry-http.ts';
 import { parse } from '../../cli/support/parse.ts';
 import { expectNoLeak, inUrls, PASSWORDS, testConfigFiles } from './password-mistakes.ts';
 

@@ -6,7 +6,11 @@ import {
   endUserProducerId,
   OWNED_IDS_START,
 } from '../../../src/core/protocol/records/producer-id-ranges.ts';
-import { ownedProducerId, ownsProducerId, storedProducerId } from '../../../src/core/security/producer-ids.ts';
+import {
+  ownedProducerId,
+  ownsProducerId,
+  storedProducerId,
+} from '../../../src/core/security/producer-ids.ts';
 
 test('an owned id is a safe integer in its range, for any serial number', () => {
   fc.assert(

@@ -9,9 +9,9 @@ import {
 import { Draft } from '../../../src/core/cluster/controller/draft.ts';
 import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
 import { sessionEndKey } from '../../../src/core/cluster/metadata/session-end-keys.ts';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { endOf, lastEndSequence } from '../../../src/core/security/credentials.ts';
 import { DEFAULT_ISSUER, type Principal } from '../../../src/core/security/principal.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 const NOW_MS = Date.UTC(2027, 0);
 const AHEAD_MS = Date.UTC(2028, 0);

@@ -10,10 +10,10 @@ import { attributesOf, textOf } from '../../../src/core/protocol/access/scram.ts
 import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
 import { FailureLimiter, TooManyFailuresError } from '../../../src/core/server/apis/auth/failure-limiter.ts';
-import { type ClusterNode, type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
 import { issuerKeys } from '../../../src/core/transport/http/issuer-keys.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { type ClusterNode, type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { owner, security } from './support/owner.ts';
 

@@ -1,7 +1,6 @@
 /** The table of the settings that must agree, and the safe values that a node derives from it. */
 
 import { expect, test } from 'vitest';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { COMPARED_SETTINGS } from '../../../src/core/server/config/compared-settings.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
@@ -9,6 +8,7 @@ import { configKey, configKeys } from '../../../src/core/server/config/config-ke
 import { issuersOf } from '../../../src/core/server/config/oauth-config.ts';
 import { authorizationOptions } from '../../../src/core/server/config/security-settings.ts';
 import { AgreedSettings } from '../../../src/core/server/membership/agreed-settings.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 const under = (sections: string, keys: string): string[] =>
   sections.split(' ').flatMap((section) => keys.split(/\s+/).map((key) => section + key));

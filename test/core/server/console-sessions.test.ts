@@ -1,8 +1,8 @@
 /** Console sessions, as their clients see them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Odradek } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
 import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
@@ -16,7 +16,10 @@ import {
   sessionPassword,
 } from '../../../src/core/protocol/messages/console-sessions.ts';
 import { Authenticator } from '../../../src/core/server/apis/auth/authenticator.ts';
-import { ConsoleSessions, SESSIONS_PER_MINUTE_MAX } from '../../../src/core/server/apis/auth/console-sessions.ts';
+import {
+  ConsoleSessions,
+  SESSIONS_PER_MINUTE_MAX,
+} from '../../../src/core/server/apis/auth/console-sessions.ts';
 import { senderOf } from '../../../src/core/server/apis/auth/http-access.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { oauthBearer, originOf, tokenOf } from '../../http/support.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
-import { consoleRoutes } from '../../../src/node/console-files.ts';
 import { HttpRouter } from '../../../src/core/transport/http/http-router.ts';
+import { consoleRoutes } from '../../../src/node/console-files.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-console-'));
 writeFileSync(join(dir, 'index.html'), '<title>Odradek</title>');

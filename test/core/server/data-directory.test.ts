@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { createNode } from '../../../src/node/main.ts';
-import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { DEFAULT_LOG_CONFIG } from '../../../src/core/storage/log/log-config.ts';
+import { createNode } from '../../../src/node/main.ts';
+import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { batch, TOPIC } from '../storage/log/support.ts';
 
 test('starting a node twice does not truncate the log that the first process is writing', async () => {

@@ -1,8 +1,8 @@
 /** The erasure deadline keeps tombstones and history for readers as long as it can, and reports those that it harms. */
 
 import { expect, test, vi } from 'vitest';
-import { compactionScheduleOf, erasureScheduleOf } from '../../../src/core/platform/erasure.ts';
 import { EndBackup } from '../../../src/backups/protocol/messages/backups.ts';
+import { compactionScheduleOf, erasureScheduleOf } from '../../../src/core/platform/erasure.ts';
 import { AT, started } from './erasure-support.ts';
 
 /** The tests count in hours of a deadline of seven days. */

@@ -12,17 +12,17 @@ import { type Isolation, isolate } from '../../../src/core/platform/isolation.ts
 import type { AnyApi } from '../../../src/core/protocol/api.ts';
 import { AppendEntries } from '../../../src/core/protocol/messages/append-entries.ts';
 import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
-import { JobTable } from '../../../src/queues/jobs/job-table.ts';
-import { DueTable } from '../../../src/queues/scheduler/due-table.ts';
-import { ShareWindow } from '../../../src/queues/share/window.ts';
 import { FetchSessionCache } from '../../../src/core/server/apis/fetch-sessions/cache.ts';
 import { PartitionLeader } from '../../../src/core/storage/replication/partition-leader.ts';
 import { msgpackWire } from '../../../src/core/transport/rpc/msgpack-wire.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
-import { simulated } from '../client/support/simulated.ts';
+import { JobTable } from '../../../src/queues/jobs/job-table.ts';
+import { DueTable } from '../../../src/queues/scheduler/due-table.ts';
+import { ShareWindow } from '../../../src/queues/share/window.ts';
 import { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { requestOf } from '../../fuzz/requests/cases.ts';
+import { simulated } from '../client/support/simulated.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { batch, fetchOf } from './support/kafka-listener.ts';
 

@@ -4,7 +4,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Api } from '../../../src/core/protocol/api.ts';
 import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
 import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/core/protocol/encoding/kafka-codec.ts';
-import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
 import { ConsumerGroupDescribe } from '../../../src/core/protocol/messages/consumer-group-describe.ts';
 import { ConsumerGroupHeartbeat } from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 import { Heartbeat } from '../../../src/core/protocol/messages/heartbeat.ts';
@@ -17,6 +16,7 @@ import { OffsetFetch } from '../../../src/core/protocol/messages/offset-fetch.ts
 import { TxnOffsetCommit } from '../../../src/core/protocol/messages/txn-offset-commit.ts';
 import { WriteTxnMarkers } from '../../../src/core/protocol/messages/write-txn-markers.ts';
 import { writeSubscription } from '../../../src/core/protocol/reading/consumer-protocol.ts';
+import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
 import { errorName, kafkaListener } from './support/kafka-listener.ts';
 import type { KafkaPeer } from './support/kafka-peer.ts';
 

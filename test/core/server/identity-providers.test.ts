@@ -6,8 +6,8 @@ import { decodeJwt, SignJWT } from 'jose';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
 import { CLIENT, listen } from '../../console/support/provider.ts';
-import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { originOf } from '../../http/support.ts';
+import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { owner, security } from './support/owner.ts';
 
 const SECRET = 'signs the tokens of the mock provider';

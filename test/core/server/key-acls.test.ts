@@ -4,8 +4,8 @@ import { jwtVerify, SignJWT, UnsecuredJWT } from 'jose';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { configuredKeys } from '../../../src/core/transport/http/token-keys.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const secret = 'a secret of at least thirty-two characters';

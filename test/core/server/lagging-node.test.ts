@@ -5,12 +5,12 @@ import '../../../src/client/admin/operations.ts';
 import '../../../src/core/client/security.ts';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { DescribeUserScramCredentials } from '../../../src/core/protocol/messages/describe-user-scram-credentials.ts';
+import { cursorText } from '../../../src/http/cursor.ts';
 import { registryErrors } from '../../../src/schemas/registry/errors.ts';
 import { SchemasTopic } from '../../../src/schemas/registry/schemas-topic.ts';
-import { cursorText } from '../../../src/http/cursor.ts';
 import { startCluster } from '../../../src/testing/index.ts';
-import { simulated } from '../client/support/simulated.ts';
 import { originOf } from '../../http/support.ts';
+import { simulated } from '../client/support/simulated.ts';
 
 test('without a quorum, nothing is reported as missing over HTTP', async () => {
   await using cluster = await startCluster({ nodes: 3, topics: [{ name: 't', partitions: 1 }] });

@@ -6,16 +6,16 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Certificate, makeCertificate } from '../../../src/cli/cluster/certificates.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek, type OdradekOptions } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { openListeners } from '../../../src/core/server/config/security-settings.ts';
+import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { ClusterNode } from '../../../src/testing/cluster-node.ts';
 import { holdFreePort } from '../../../src/testing/node-sockets.ts';
 import { openStorage } from '../../../src/testing/node-storage.ts';
 import { SkippedTime } from '../../../src/testing/test-clock.ts';
-import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
 const minimal = { nodeId: 1, dataDir: 'd', voters: ['1@127.0.0.1:7001'] };

@@ -6,9 +6,9 @@ import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
 import { ConsumerGroupHeartbeat } from '../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
-import { startCluster } from '../../../src/testing/index.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { startCluster } from '../../../src/testing/index.ts';
 import { STEADY_LIMITS } from './support/steady-cluster.ts';
 
 interface Line {

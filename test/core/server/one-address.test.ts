@@ -5,9 +5,9 @@ import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
 import { ProxyConnection } from '../../../src/core/protocol/messages/proxy-connection.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { owner, security } from './support/owner.ts';
 import { untilApplied } from './support/steady-cluster.ts';
 

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { CreateTopics } from '../../../src/core/protocol/messages/create-topics.ts';
 import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { ControllerLink } from '../../../src/core/server/peers/controller-link.ts';
 import { Peers } from '../../../src/core/server/peers/peers.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 async function start(clusterId?: string) {
   const world = new SimWorld({ seed: 1 });

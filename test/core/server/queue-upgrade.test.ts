@@ -6,10 +6,10 @@ import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import '../../../src/queues/client/engine.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
-import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
-import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
+import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 
 test('share groups and queues are rejected until the last node is upgraded, and then work', async () => {
   const world = new SimWorld({ seed: 1 });

@@ -6,9 +6,9 @@ import '../../../src/core/client/security.ts';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NewAclEntry } from '../../../src/client/index.ts';
 import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
-import { ShareFetch, type ShareFetchRequest } from '../../../src/queues/protocol/messages/share-fetch.ts';
-import { KeyLookups } from '../../../src/live/handlers/key-lookups.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { KeyLookups } from '../../../src/live/handlers/key-lookups.ts';
+import { ShareFetch, type ShareFetchRequest } from '../../../src/queues/protocol/messages/share-fetch.ts';
 import { start } from '../../backups/backed-up-cluster.ts';
 import { errorName, fetchOf } from './support/kafka-listener.ts';
 

@@ -6,8 +6,8 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
-import { idIn, tagOf } from '../../../src/schemas/serdes/wire-format.ts';
 import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
+import { idIn, tagOf } from '../../../src/schemas/serdes/wire-format.ts';
 import { errorName, produceOf } from './support/kafka-listener.ts';
 
 const configs = { 'confluent.value.schema.validation': 'true' };

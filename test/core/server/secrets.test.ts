@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { brokerConfig } from '../../../src/core/server/config/broker-config.ts';
 import { checkConfig, nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { writtenConfig } from '../../../src/core/server/config/written-config.ts';
 import { AgreedSettings } from '../../../src/core/server/membership/agreed-settings.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 const SECRET = 'a secret of the nodes';
 const configWith = (clusterSecret: string) => ({

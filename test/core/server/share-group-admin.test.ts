@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { AlterConfigs } from '../../../src/core/protocol/messages/alter-configs.ts';
+import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
+import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { AlterShareGroupOffsets } from '../../../src/queues/protocol/messages/alter-share-group-offsets.ts';
 import { DeleteShareGroupOffsets } from '../../../src/queues/protocol/messages/delete-share-group-offsets.ts';
-import { DescribeConfigs } from '../../../src/core/protocol/messages/describe-configs.ts';
 import { DescribeShareGroupOffsets } from '../../../src/queues/protocol/messages/describe-share-group-offsets.ts';
-import { IncrementalAlterConfigs } from '../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { ShareGroupDescribe } from '../../../src/queues/protocol/messages/share-group-describe.ts';
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
 import { bearerMessage } from '../../../src/core/security/token-client.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { issuerKeys } from '../../../src/core/transport/http/issuer-keys.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { AUDIENCE, Issuer } from './support/issuer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 

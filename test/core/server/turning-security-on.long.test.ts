@@ -12,8 +12,8 @@ import { makeCertificate } from '../../../src/cli/cluster/certificates.ts';
 import { Odradek, type OdradekOptions, type Producer, string } from '../../../src/client/node.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 
 const TOPIC = 'orders';
 const PAUSE_MS = 20;

@@ -5,7 +5,11 @@ import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { writeInt16, writeInt32 } from '../../../src/core/protocol/bytes/bytes.ts';
 import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
+import {
+  COMPRESSION,
+  loadCompressor,
+  setCodecLoader,
+} from '../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { AddOffsetsToTxn } from '../../../src/core/protocol/messages/add-offsets-to-txn.ts';

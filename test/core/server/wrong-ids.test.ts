@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
 import { checkConfiguredVoters } from '../../../src/core/server/membership/voter-addresses.ts';
+import { OdradekNode } from '../../../src/node/odradek-node.ts';
 
 // Duplicate node ids are a common mistake, because configs are copied between machines.
 async function start(world: SimWorld, machine: string, nodeId: number, voters: string[]) {

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
-import { hasPrometheus } from '../../metrics/support.ts';
 import { originOf } from '../../http/support.ts';
+import { hasPrometheus } from '../../metrics/support.ts';
 import { hasOpenssl, testCertificate } from './support/certificates.ts';
 
 const DAY = 86_400;

@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX } from '../../../src/core/transport/limits/connection-gate.ts';
-import { ConnectionLimiter, type ConnectionLimits } from '../../../src/core/transport/limits/connection-limiter.ts';
+import {
+  ConnectionLimiter,
+  type ConnectionLimits,
+} from '../../../src/core/transport/limits/connection-limiter.ts';
 
 const UNLIMITED: ConnectionLimits = {
   connectionsMax: 1e6,

@@ -1,7 +1,12 @@
 /** The rates and connections of end users, on a server whose time and connections the test controls. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Acceptor, ConnectionHandlers, ListenOptions, Timers } from '../../../src/core/platform/ports.ts';
+import type {
+  Acceptor,
+  ConnectionHandlers,
+  ListenOptions,
+  Timers,
+} from '../../../src/core/platform/ports.ts';
 import { encodeRequest } from '../../../src/core/protocol/encoding/codec.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';

@@ -3,7 +3,10 @@ import { type AddressInfo, createServer } from 'node:net';
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { Odradek } from '../../../src/client/node.ts';
-import { decodeKafkaRequestHeader, encodeKafkaResponse } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import {
+  decodeKafkaRequestHeader,
+  encodeKafkaResponse,
+} from '../../../src/core/protocol/encoding/kafka-codec.ts';
 import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
 import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
 import { KafkaClient } from '../../../src/core/transport/kafka/kafka-client.ts';

@@ -10,8 +10,8 @@ import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts
 import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { FrameReader } from '../../../src/core/transport/kafka/kafka-frames.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { batch, errorName, header, hello, produceOf } from '../server/support/kafka-listener.ts';
 import { KafkaPeer } from '../server/support/kafka-peer.ts';
 import { owner, security } from '../server/support/owner.ts';

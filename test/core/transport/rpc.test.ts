@@ -9,7 +9,11 @@ import {
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import { DeleteTopics } from '../../../src/core/protocol/messages/delete-topics.ts';
 import { ListGroups } from '../../../src/core/protocol/messages/list-groups.ts';
-import { Produce, type ProduceRequest, type ProduceResponse } from '../../../src/core/protocol/messages/produce.ts';
+import {
+  Produce,
+  type ProduceRequest,
+  type ProduceResponse,
+} from '../../../src/core/protocol/messages/produce.ts';
 import { RpcClient, type RpcClientOptions } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { RpcFailure } from '../../../src/core/transport/rpc/rpc-error.ts';
 import { type Handler, type Route, route } from '../../../src/core/transport/rpc/rpc-route.ts';

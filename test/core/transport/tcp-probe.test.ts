@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import { nodePlatform } from '../../../src/core/platform/node-platform.ts';
 import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
 import { Peers } from '../../../src/core/server/peers/peers.ts';
 import { HostResolver } from '../../../src/core/transport/tcp/host-resolver.ts';
 import { WsNetwork } from '../../../src/core/transport/websocket/ws-network.ts';
+import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 
 const logger = createLogger({ level: 'silent' });
 

@@ -3,7 +3,11 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as ws from 'ws';
 import { Slabs } from '../../../src/core/platform/slabs.ts';
-import { interceptPlainFrames, type Receiver, wholeFrame } from '../../../src/core/transport/websocket/ws-frames.ts';
+import {
+  interceptPlainFrames,
+  type Receiver,
+  wholeFrame,
+} from '../../../src/core/transport/websocket/ws-frames.ts';
 
 const internals = ws as unknown as {
   Receiver: new (options: object) => Receiver & Writable;

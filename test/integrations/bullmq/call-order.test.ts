@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { CallOrder } from '../../../src/integrations/bullmq/call-order.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { CallOrder } from '../../../src/integrations/bullmq/call-order.ts';
 import { gate } from './support.ts';
 
 test('operations of one kind overlap, but overtake no other', async () => {

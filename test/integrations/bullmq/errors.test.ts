@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { Queue, Worker } from 'bullmq';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
 import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
+import { odradekBackend } from '../../../src/integrations/bullmq/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { OPTIONS, useCluster } from './support.ts';
 

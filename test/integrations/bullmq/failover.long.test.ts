@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { spawnCommand } from '../../matrix/events/commands.ts';
 import { bullMqOn } from './support.ts';
 

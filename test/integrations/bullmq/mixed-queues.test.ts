@@ -1,7 +1,7 @@
 /** The cases in which an operation on a mixed queue could miss a job or a limit, or reach a job that it must leave. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { PlainJobs } from '../../../src/queues/client/admin/plain-jobs.ts';
 import { UnrecoverableError } from '../../../src/client/node.ts';
+import { PlainJobs } from '../../../src/queues/client/admin/plain-jobs.ts';
 import { LetterRetries } from '../../../src/queues/client/dead-letters/letter-retries.ts';
 import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
 import { startCluster } from '../../../src/testing/index.ts';

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { displayQueueName, parseQueueName } from '../../../src/queues/client/bullmq/bullmq-names.ts';
 import { queueNameOf } from '../../../src/integrations/bullmq/index.ts';
 import { qualifiedNameOf, queueOf } from '../../../src/integrations/bullmq/names.ts';
+import { displayQueueName, parseQueueName } from '../../../src/queues/client/bullmq/bullmq-names.ts';
 
 const SUFFIXES = ['high', 'low', 'delayed', 'replies', 'removed', 'status'];
 /** The pieces of which escapes and the names of a queue's other topics consist. */

@@ -5,12 +5,12 @@ import { EventPattern, MessagePattern, RpcException } from '@nestjs/microservice
 import { SpanStatusCode } from '@opentelemetry/api';
 import { throwError } from 'rxjs';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Cluster } from '../../../src/core/client/cluster/cluster.ts';
 import { text, UnrecoverableError } from '../../../src/client/node.ts';
+import { Cluster } from '../../../src/core/client/cluster/cluster.ts';
+import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { failureOf } from '../../../src/integrations/nest/failures.ts';
 import { type OdradekContext, OdradekRecord, ServerOdradek } from '../../../src/integrations/nest/index.ts';
 import { openTelemetry } from '../../../src/integrations/otel/index.ts';
-import { Produce } from '../../../src/core/protocol/messages/produce.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { spans, useSdk } from '../otel/support.ts';
 import { type Route, startService } from './service.ts';

@@ -1,8 +1,8 @@
 import { context, propagation, SpanKind, SpanStatusCode } from '@opentelemetry/api';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Odradek, string, type TracedRecord } from '../../../src/client/node.ts';
-import { openTelemetry } from '../../../src/integrations/otel/index.ts';
 import { batchesOf } from '../../../src/http/batches.ts';
+import { openTelemetry } from '../../../src/integrations/otel/index.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { eventually, inSpan, paths, spans, useSdk } from './support.ts';

@@ -1,8 +1,8 @@
 /** A simulated cluster with the topic `t`, a backend that writes to it, and pages that use the small client. */
 
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { LiveClient, type LiveOptions } from '../../../src/live/client/live-client.ts';
 import type { Dialer } from '../../../src/core/platform/ports.ts';
+import { LiveClient, type LiveOptions } from '../../../src/live/client/live-client.ts';
 import { simulated } from '../../core/client/support/simulated.ts';
 
 export async function simulatedLive(

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { DELETED_KEYS_MAX, TableRows } from '../../../src/live/client/table-rows.ts';
 import { newestOf } from '../../../src/core/protocol/keys/newest-record.ts';
+import { DELETED_KEYS_MAX, TableRows } from '../../../src/live/client/table-rows.ts';
 
 test('the rows do not depend on the order in which the partitions arrive', () => {
   const write = fc.record({

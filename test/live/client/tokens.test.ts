@@ -1,8 +1,8 @@
 /** Token functions that are slow or fail, and tokens whose claims change, against a node in virtual time. */
 
 import { describe, expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { OdradekClient, type SaslTokenOptions } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { TokenUncheckedError } from '../../../src/core/security/tokens.ts';
 import { numbers, simulatedLive } from './simulated-live.ts';

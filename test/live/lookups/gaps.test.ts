@@ -8,13 +8,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { partitionOfKey } from '../../../src/core/protocol/keys/murmur2.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { start } from '../../backups/backed-up-cluster.ts';
-import {
-  acceptLoss,
-  consume,
-  corruptValue,
-  evictTail,
-  UNCACHED,
-} from '../../backups/corrupt-cluster.ts';
+import { acceptLoss, consume, corruptValue, evictTail, UNCACHED } from '../../backups/corrupt-cluster.ts';
 import { http, originOf } from '../../http/support.ts';
 
 type Cluster = Awaited<ReturnType<typeof start>>;

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { stampBatch, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { decodeRecords } from '../../../src/core/protocol/records/record-decoder.ts';
+import type { FetchedPartition } from '../../../src/core/storage/replication/partition-follower-core.ts';
 import { FeedChunk } from '../../../src/live/subscriptions/chunk.ts';
 import { FilterIndex } from '../../../src/live/subscriptions/filter-index.ts';
-import type { FetchedPartition } from '../../../src/core/storage/replication/partition-follower-core.ts';
 
 const USERS = Array.from({ length: 100 }, (_, user) => `${user}`);
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { FROM } from '../../../src/core/protocol/messages/subscribe.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { simulated, TOPIC } from './support.ts';
 
 test(

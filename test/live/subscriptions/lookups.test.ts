@@ -1,13 +1,13 @@
 /** Loads through the key index, and starts at the last records. */
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { newestFirst } from '../../../src/core/protocol/keys/newest-record.ts';
 import type { LookupPage } from '../../../src/core/protocol/messages/lookup-keys.ts';
 import { FROM } from '../../../src/core/protocol/messages/subscribe.ts';
 import { stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { LastRecords } from '../../../src/live/subscriptions/last-records.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { INDEXED, keysOf, type RawReader, simulated, TOPIC, WITH_ACLS } from './support.ts';
 
 const last = (count: number) => ({ from: FROM.latest, last: count });

@@ -2,7 +2,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { FROM } from '../../../src/core/protocol/messages/subscribe.ts';
 import { ANONYMOUS } from '../../../src/core/security/principal.ts';
 import type { RequestContext } from '../../../src/core/server/apis/request-context.ts';
@@ -13,6 +12,7 @@ import {
   withPartitions,
 } from '../../../src/live/handlers/subscribe-request.ts';
 import { STEPS_PER_SLICE } from '../../../src/live/subscriptions/slices.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { keysOf, simulated, TOPIC } from './support.ts';
 
 const REQUEST: OpenRequest = {

@@ -5,9 +5,9 @@ import type { Connection, Dialer } from '../../../src/core/platform/ports.ts';
 import { nodeClock } from '../../../src/core/platform/time/clock.ts';
 import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
 import { BEARER, tokenMessages } from '../../../src/core/security/token-client.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../../../src/core/transport/rpc/sasl-client.ts';
 import { WsDialer } from '../../../src/core/transport/websocket/ws-dialer.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { keysOf, RawReader } from './support.ts';
 
 const secret = 'a secret of at least thirty-two characters';

@@ -4,8 +4,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { OdradekLive } from '../../../src/client/live/node.ts';
 import { type JobStatus, json, Odradek, string, UnrecoverableError } from '../../../src/client/node.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
-import { simulatedQueue } from '../../queues/client/simulated-queue.ts';
 import { follow, http, oauthBearer, originOf, tokenOf, valuesAt } from '../../http/support.ts';
+import { simulatedQueue } from '../../queues/client/simulated-queue.ts';
 
 const FEED = 'jobs.status';
 

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { COMPRESSION, loadCodec, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../../src/core/protocol/codecs/javascript.ts';
 import { FROM, Unsubscribe } from '../../../src/core/protocol/messages/subscribe.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { keysOf, type RawReader, simulated, TOPIC } from './support.ts';
 
 setCodecLoader(javascriptCodecs);

@@ -2,13 +2,13 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import { withClusters } from '../../../src/cli/mirror/clusters.ts';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
+import type { RequestOf } from '../../../src/core/protocol/api.ts';
+import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { MirrorRecords } from '../../../src/mirrors/protocol/messages/mirror.ts';
 import { runMirror } from '../../../src/mirrors/runner/mirror.ts';
 import type { RemoteCluster } from '../../../src/mirrors/runner/remote-cluster.ts';
 import { STANDBY_DEFAULTS } from '../../../src/mirrors/runner/standby/follower.ts';
 import { describeHeldCut } from '../../../src/mirrors/runner/standby/held-cut.ts';
-import type { RequestOf } from '../../../src/core/protocol/api.ts';
-import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
-import { MirrorRecords } from '../../../src/mirrors/protocol/messages/mirror.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import type { Event } from '../feature.ts';
 import { type Command, odradek, start } from './commands.ts';

@@ -3,8 +3,8 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type JobEvent, json, UnrecoverableError } from '../../../src/client/index.ts';
 import { ClaimClient } from '../../../src/queues/client/claims/claim-client.ts';
-import type { NewJob } from '../../../src/queues/protocol/job-calls.ts';
 import { ClaimService } from '../../../src/queues/jobs/claims/claim-service.ts';
+import type { NewJob } from '../../../src/queues/protocol/job-calls.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 
 afterEach(() => void vi.restoreAllMocks());

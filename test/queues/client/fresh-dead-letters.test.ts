@@ -1,9 +1,9 @@
 /** A caller that has seen a job fail finds its dead letter, although that is written later. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type Queue, UnrecoverableError } from '../../../src/client/index.ts';
 import { AdminCalls } from '../../../src/core/client/admin/calls.ts';
 import { TrackedRemoval } from '../../../src/queues/client/admin/tracked-removal.ts';
-import { type Queue, UnrecoverableError } from '../../../src/client/index.ts';
 import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
 import { never, simulatedQueue } from './simulated-queue.ts';
 

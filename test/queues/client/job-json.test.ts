@@ -3,8 +3,8 @@
 import assert from 'node:assert';
 import { deserialize, serialize } from 'node:v8';
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { type JobStatus, json, OdradekClient, type Serde, text } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { fromPlain } from '../../../src/values/plain.ts';
 import { simulatedQueue } from './simulated-queue.ts';
 

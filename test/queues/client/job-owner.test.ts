@@ -2,12 +2,12 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
-import { TrackedRun } from '../../../src/queues/client/workers/tracked-run.ts';
 import { LeaderClient } from '../../../src/core/cluster/metadata/leader-client.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
-import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { PartitionLeader } from '../../../src/core/storage/replication/partition-leader.ts';
+import { StatusTopic } from '../../../src/queues/client/tracking/status-topic.ts';
+import { TrackedRun } from '../../../src/queues/client/workers/tracked-run.ts';
+import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
 const fail = (message: string) => Promise.reject(new UnrecoverableError(message));

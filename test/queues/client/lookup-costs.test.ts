@@ -1,9 +1,9 @@
 /** The bytes that a node reads for one delayed job, schedule or dead letter, and for one page of them. */
 
 import { afterEach, expect, test, vi } from 'vitest';
+import { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { JOB_ID_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
 import { DeadLetterIndexes } from '../../../src/queues/share/dead-letter-index.ts';
-import { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { range, simulatedQueue } from './simulated-queue.ts';
 
 afterEach(() => void vi.restoreAllMocks());

@@ -1,16 +1,16 @@
 /** A queue per tenant: what describing and adding queues costs, and what a worker learns of a limit. */
 
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { NodeLinks } from '../../../src/core/client/cluster/node-links.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
-import { memberNumbersOf } from '../../../src/queues/client/share/crowd.ts';
-import { ShareMember } from '../../../src/queues/client/share/member.ts';
+import { NodeLinks } from '../../../src/core/client/cluster/node-links.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
 import type { MetadataRequest } from '../../../src/core/protocol/messages/metadata.ts';
+import { BrokerLifecycle } from '../../../src/core/server/membership/broker-lifecycle.ts';
+import { memberNumbersOf } from '../../../src/queues/client/share/crowd.ts';
+import { ShareMember } from '../../../src/queues/client/share/member.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';
 import { ShareSession } from '../../../src/queues/share/sessions.ts';
 import { SharePartition } from '../../../src/queues/share/share-partition.ts';
-import { BrokerLifecycle } from '../../../src/core/server/membership/broker-lifecycle.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { never, range, simulatedQueue } from './simulated-queue.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { bytes, UnrecoverableError } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { json } from '../../../src/core/client/serde.ts';
 import { loadCompressor, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../src/core/protocol/codecs/native.ts';

@@ -1,10 +1,10 @@
 /** The requests that one job and an idle queue cost, and the guarantees of outcomes that travel with other requests. */
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { ShareGroups } from '../../../src/queues/coordinator/share-groups.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
-import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
+import { ShareGroups } from '../../../src/queues/coordinator/share-groups.ts';
 import { QueueOwner } from '../../../src/queues/jobs/queue-owner.ts';
+import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { DelayLog } from '../../../src/queues/scheduler/delay-log.ts';
 import { Mover } from '../../../src/queues/scheduler/mover.ts';
 import { ShareService } from '../../../src/queues/share/service.ts';

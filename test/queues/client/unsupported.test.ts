@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { explainUnknownConfig } from '../../../src/queues/client/unsupported.ts';
 import { groupConfigProblem } from '../../../src/core/cluster/metadata/group-config.ts';
 import { topicConfigProblem } from '../../../src/core/cluster/metadata/topic-config.ts';
 import { KafkaError } from '../../../src/core/protocol/errors/errors.ts';
+import { explainUnknownConfig } from '../../../src/queues/client/unsupported.ts';
 
 const explained = (error: unknown) => explainUnknownConfig(15, 'pausing a queue requires', error);
 

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { recordLocksOf } from '../../../src/queues/metadata/sections/share-state.ts';
-import { finishedRange, RANGE_STATE } from '../../../src/queues/metadata/share-ranges.ts';
-import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
+import { METADATA_FORMAT } from '../../../src/node/metadata.ts';
+import { recordLocksOf } from '../../../src/queues/metadata/sections/share-state.ts';
+import { finishedRange, RANGE_STATE } from '../../../src/queues/metadata/share-ranges.ts';
 import { topicRecords } from '../../core/cluster/coordinator/support/fakes.ts';
 import { shareWorld, TOPIC } from './support.ts';
 

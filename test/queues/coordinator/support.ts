@@ -1,15 +1,21 @@
 import { expect } from 'vitest';
 import { GroupCoordinator } from '../../../src/core/cluster/coordinator/coordinator.ts';
 import type { GroupLimits } from '../../../src/core/cluster/coordinator/limits.ts';
-import { ShareCoordinator } from '../../../src/queues/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../src/core/cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../../../src/core/cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../../src/queues/metadata/sections/share-state.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
-import type { WriteShareStateRequest } from '../../../src/queues/protocol/messages/write-share-state.ts';
 import { PROTOCOL_VERSION } from '../../../src/core/protocol/protocol-version.ts';
-import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../../core/cluster/coordinator/support/fakes.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../src/node/metadata.ts';
+import { ShareCoordinator } from '../../../src/queues/coordinator/coordinator.ts';
+import { sharePartitionOf } from '../../../src/queues/metadata/sections/share-state.ts';
+import type { WriteShareStateRequest } from '../../../src/queues/protocol/messages/write-share-state.ts';
+import {
+  FakeLog,
+  FakeLogger,
+  FakeTime,
+  fakeRandom,
+  topicRecords,
+} from '../../core/cluster/coordinator/support/fakes.ts';
 
 export const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 export const OTHER_TOPIC = 'AgICAgICAgICAgICAgICAg';

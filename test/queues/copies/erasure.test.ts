@@ -4,10 +4,10 @@ import { expect, test, vi } from 'vitest';
 import { json, string, UnrecoverableError } from '../../../src/client/index.ts';
 import { Relay } from '../../../src/queues/jobs/relay.ts';
 import { count, streams } from '../../../src/streams/index.ts';
-import { simulatedQueue } from '../client/simulated-queue.ts';
 import { inCluster } from '../../backups/restore/support.ts';
 import { linkOf } from '../../mirrors/links.ts';
 import { between } from '../../mirrors/support.ts';
+import { simulatedQueue } from '../client/simulated-queue.ts';
 import { claimableQueue, idsOf } from '../jobs/support.ts';
 import { DEADLINE_MS, ERASING, filesWithMarker, MARKER } from './support.ts';
 

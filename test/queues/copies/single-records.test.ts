@@ -1,9 +1,9 @@
 /** Jobs and dead letters in the middle of their log are erased by the deadline, and their neighbours stay. */
 
 import { expect, test, vi } from 'vitest';
-import { UnrecoverableError } from '../../../src/client/index.ts';
 import { TransactionRanges } from '../../../src/backups/runner/restore/batch-rewriter.ts';
 import { PointInTime } from '../../../src/backups/runner/restore/point-in-time.ts';
+import { UnrecoverableError } from '../../../src/client/index.ts';
 import { ATTRIBUTE, FIELD } from '../../../src/core/protocol/records/record-batch.ts';
 import { BatchPacker } from '../../../src/core/storage/log/compaction/batch-packer.ts';
 import { SegmentSwap } from '../../../src/core/storage/log/compaction/segment-swap.ts';

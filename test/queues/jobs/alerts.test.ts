@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
-import { hasPrometheus } from '../../metrics/support.ts';
 import { originOf } from '../../http/support.ts';
+import { hasPrometheus } from '../../metrics/support.ts';
 
 const usage = (node: number, queue: string, value: number) => ({
   series: `odradek_tracked_jobs_memory_usage_ratio{instance="${node}",topic="${queue}.status"}`,

@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import type { JobOptions } from '../../../src/client/node.ts';
-import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import type { NewJob } from '../../../src/queues/protocol/job-calls.ts';
 import { receiptKeyOf } from '../../../src/queues/protocol/job-receipts.ts';
+import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { simulatedQueue } from '../client/simulated-queue.ts';
 import { claimableQueue, idsOf } from './support.ts';
 

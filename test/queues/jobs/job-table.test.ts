@@ -1,12 +1,12 @@
 /** The rules of the job table that only rare orders of events reach. */
 
 import { describe, expect, test, vi } from 'vitest';
+import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
   type JobCommandInput,
 } from '../../../src/queues/protocol/messages/update-jobs.ts';
-import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, TableWorld } from './table-world.ts';
 
 const { add, cancel, start, complete, update } = JOB_COMMAND;

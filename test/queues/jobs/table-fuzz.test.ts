@@ -4,6 +4,10 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-format.ts';
+import { assertTicket } from '../../../src/queues/jobs/ticket-state.ts';
+import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
+import { textBytes } from '../../../src/queues/protocol/job-tracking.ts';
 import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
 import {
   HELD_JOBS,
@@ -11,10 +15,6 @@ import {
   JOB_VERDICT,
   type JobCommandInput,
 } from '../../../src/queues/protocol/messages/update-jobs.ts';
-import { textBytes } from '../../../src/queues/protocol/job-tracking.ts';
-import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-format.ts';
-import { assertTicket } from '../../../src/queues/jobs/ticket-state.ts';
-import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, QUEUE, TableWorld } from './table-world.ts';
 
 const SEEDS = Number(process.env.FUZZ_SEEDS ?? 30);

@@ -3,8 +3,10 @@
 import { expect } from 'vitest';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
 import { FEATURE_LEVEL } from '../../../src/core/protocol/feature-levels.ts';
-import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
-import type { JobCommandInput, JobResult } from '../../../src/queues/protocol/messages/update-jobs.ts';
+import { checkCommand } from '../../../src/queues/jobs/command-checks.ts';
+import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
+import { JobTable } from '../../../src/queues/jobs/job-table.ts';
+import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import {
   CONTENT_KEY_PREFIX,
   commandRecord,
@@ -12,10 +14,8 @@ import {
   type Tracking,
   trackingText,
 } from '../../../src/queues/protocol/job-tracking.ts';
-import { checkCommand } from '../../../src/queues/jobs/command-checks.ts';
-import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
-import { JobTable } from '../../../src/queues/jobs/job-table.ts';
-import type { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
+import { JOB_STATES } from '../../../src/queues/protocol/messages/list-jobs.ts';
+import type { JobCommandInput, JobResult } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import type { RecordContent } from '../../../src/queues/scheduler/routing.ts';
 import { newTrees } from '../trees/support.ts';
 

@@ -1,9 +1,9 @@
 import { describe, expect, test, vi } from 'vitest';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { json } from '../../../src/client/index.ts';
+import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import type { AddManyError } from '../../../src/queues/client/adding/add-types.ts';
 import { DELAY_HEADER as H } from '../../../src/queues/protocol/delay-headers.ts';
-import type { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
 import { all, DELAYED, simulated } from './support.ts';
 
 const HOUR = 3_600_000;

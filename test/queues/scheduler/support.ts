@@ -3,11 +3,11 @@ import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { string } from '../../../src/client/index.ts';
 import '../../../src/queues/client/engine.ts';
-import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import type { OdradekNode } from '../../../src/node/odradek-node.ts';
 import { JOB_ID_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
-import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 
 export const DELAYED = 'jobs.delayed';
 

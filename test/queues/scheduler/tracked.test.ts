@@ -2,13 +2,17 @@
 
 import { describe, expect, test } from 'vitest';
 import { json, type ScheduleOptions } from '../../../src/client/index.ts';
-import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from '../../../src/queues/client/names.ts';
 import { readUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
-import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import {
+  type QueueTopicNames,
+  queueTopicConfigs,
+  queueTopicNames,
+} from '../../../src/queues/client/names.ts';
 import { DELAY_HEADER as H, JOB_DUE_HEADER } from '../../../src/queues/protocol/delay-headers.ts';
 import { commandRecord, TRACKING_HEADER } from '../../../src/queues/protocol/job-tracking.ts';
+import { JOB_COMMAND } from '../../../src/queues/protocol/messages/update-jobs.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
-import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
 import { NO_BACKOFF, range, simulatedQueue } from '../client/simulated-queue.ts';
 import { all } from './support.ts';
 

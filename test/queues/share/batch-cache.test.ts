@@ -4,9 +4,9 @@ import type { Timers } from '../../../src/core/platform/ports.ts';
 import { COMPRESSION, hasCodec, setCodecLoader } from '../../../src/core/protocol/codecs/compression.ts';
 import { javascriptCodecs } from '../../../src/core/protocol/codecs/javascript.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../../../src/core/protocol/records/record-batch.ts';
-import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
 import { withRecords } from '../../../src/core/server/apis/compression/batch-rewrite.ts';
 import type { ReplicaLog } from '../../../src/core/storage/replication/types.ts';
+import { BatchCache, readBatches } from '../../../src/queues/share/batch-cache.ts';
 import { batch } from '../../core/server/support/kafka-listener.ts';
 
 test('a new leader loads the codec of the batches that it reads', async () => {

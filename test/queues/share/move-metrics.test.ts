@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Logger } from '../../../src/core/platform/ports.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 

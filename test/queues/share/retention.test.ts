@@ -1,9 +1,9 @@
 import '../../../src/queues/client/engine.ts';
 import { expect, test, vi } from 'vitest';
-import { QueueContext } from '../../../src/queues/client/context.ts';
 import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
-import { never, range } from '../client/simulated-queue.ts';
+import { QueueContext } from '../../../src/queues/client/context.ts';
 import { simulated } from '../../core/client/support/simulated.ts';
+import { never, range } from '../client/simulated-queue.ts';
 
 const CHECK_MS = 500;
 const JOB_BYTES = 1_000;

@@ -6,6 +6,8 @@ import { string } from '../../../src/client/index.ts';
 import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
 import { EndTxn } from '../../../src/core/protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../../src/core/protocol/messages/init-producer-id.ts';
+import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
+import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import {
   ACKNOWLEDGE_TYPE,
   ShareAcknowledge,
@@ -13,8 +15,6 @@ import {
 } from '../../../src/queues/protocol/messages/share-acknowledge.ts';
 import { ShareFetch, type ShareFetchRequest } from '../../../src/queues/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
-import type { NodeConfigInput } from '../../../src/core/server/config/config.ts';
-import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { simulated } from '../../core/client/support/simulated.ts';
 
 async function setUp(

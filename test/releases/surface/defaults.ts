@@ -52,13 +52,22 @@ function defaultsIn(file: ts.SourceFile): string[] {
   return found;
 }
 
+/** The core and the features each have a part of the client. */
+const partOf = (file: string): string | undefined =>
+  /^(\w+\/client|streams\/admin)\//.test(file)
+    ? 'client'
+    : LIBRARY.find((part) => file.startsWith(`${part}/`));
+
 export function defaultLines(dir: string): string[] {
   const editions = readFileSync(join(dir, 'src/core/platform/editions.ts'), 'utf8');
   const ofEdition = defaultsIn(ts.createSourceFile('file.ts', editions, ts.ScriptTarget.Latest, true));
+  const files = readdirSync(join(dir, 'src'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.ts'),
+  );
   return LIBRARY.flatMap((part) =>
-    readdirSync(join(dir, 'src', part), { recursive: true, encoding: 'utf8' })
-      .filter((name) => name.endsWith('.ts'))
-      .map((name) => readFileSync(join(dir, 'src', part, name), 'utf8'))
+    files
+      .filter((name) => partOf(name) === part)
+      .map((name) => readFileSync(join(dir, 'src', name), 'utf8'))
       .filter((text) => /DEFAULT|options/i.test(text))
       .flatMap((text) => defaultsIn(ts.createSourceFile('file.ts', text, ts.ScriptTarget.Latest, true)))
       .map((line) => `default ${part} ${line}`),

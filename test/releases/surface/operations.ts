@@ -2,20 +2,20 @@
 
 import * as z from 'zod';
 import { commandHelp } from '../../../docs/generate/command-help.ts';
-import { BROKER_CONFIGS } from '../../../src/core/cluster/metadata/broker-configs.ts';
-import { GROUP_CONFIGS } from '../../../src/core/cluster/metadata/group-config.ts';
-import { TOPIC_CONFIGS } from '../../../src/core/cluster/metadata/topic-config.ts';
-import { MIRROR_METRICS } from '../../../src/mirrors/runner/metrics.ts';
-import { mirrorKeys } from '../../../src/mirrors/runner/settings.ts';
 import { kinds } from '../../../src/connectors/sinks/kinds.ts';
 import { SINK_METRICS } from '../../../src/connectors/sinks/metrics.ts';
 import { commonKeys, type KindKeys } from '../../../src/connectors/sinks/settings.ts';
 import { SOURCE_METRICS } from '../../../src/connectors/sources/metrics.ts';
 import { outboxKeys, sourceKeys, tableKeys } from '../../../src/connectors/sources/settings.ts';
-import { allMetrics } from '../../../src/node/metrics.ts';
+import { BROKER_CONFIGS } from '../../../src/core/cluster/metadata/broker-configs.ts';
+import { GROUP_CONFIGS } from '../../../src/core/cluster/metadata/group-config.ts';
+import { TOPIC_CONFIGS } from '../../../src/core/cluster/metadata/topic-config.ts';
 import type { Metric } from '../../../src/core/platform/ports.ts';
 import { configSchema } from '../../../src/core/server/config/config.ts';
 import { OPERATIONS } from '../../../src/http/operations.ts';
+import { MIRROR_METRICS } from '../../../src/mirrors/runner/metrics.ts';
+import { mirrorKeys } from '../../../src/mirrors/runner/settings.ts';
+import { allMetrics } from '../../../src/node/metrics.ts';
 
 /** Each valid value has its own line, so that a new one is an addition. */
 const choiceLines = (subject: string, choices: readonly unknown[] = []): string[] =>

@@ -1,9 +1,16 @@
 /** Broker-side validation of schema ids, against the registry of a three-node cluster. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { COMPRESSION, type CompressionId, loadCompressor } from '../../../src/core/protocol/codecs/compression.ts';
+import {
+  COMPRESSION,
+  type CompressionId,
+  loadCompressor,
+} from '../../../src/core/protocol/codecs/compression.ts';
 import { Produce } from '../../../src/core/protocol/messages/produce.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../../src/core/protocol/records/record-batch-builder.ts';
+import {
+  RecordBatchBuilder,
+  type RecordInput,
+} from '../../../src/core/protocol/records/record-batch-builder.ts';
 import { avro, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { tagOf } from '../../../src/schemas/serdes/wire-format.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

@@ -2,8 +2,8 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { forClient } from '../../../src/core/client/serde.ts';
 import { anySchema, avro, type RegistryOptions, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

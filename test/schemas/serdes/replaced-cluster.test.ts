@@ -1,8 +1,8 @@
 /** Clients with Avro values that outlive their cluster. In the next one, another schema has their id. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { avro, SchemaRegistry } from '../../../src/schemas/serdes/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 

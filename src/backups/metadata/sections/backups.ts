@@ -1,10 +1,10 @@
 /** The running backups, which keep records from being deleted, and the last backup that completed. */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../../../core/cluster/metadata/section.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { array, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 
 const since = FEATURE_LEVEL.backups;
 

@@ -3,7 +3,17 @@
 import { NODES_ONLY } from '../../../core/protocol/access/access.ts';
 import { api, type ResponseOf } from '../../../core/protocol/api.ts';
 import { ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
-import { array, bool, bytes, int32, int64, records, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import {
+  array,
+  bool,
+  bytes,
+  int32,
+  int64,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 
 const VERSIONS = { since: 13, minVersion: 0, maxVersion: 0 };
 

@@ -5,8 +5,20 @@
 
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, bytes, int8, int16, int32, int64, records, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { topicOrigins } from '../../../core/protocol/messages/topic-origins.ts';
+import {
+  array,
+  bool,
+  bytes,
+  int8,
+  int16,
+  int32,
+  int64,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 import { shareRange } from '../../../queues/protocol/messages/write-share-state.ts';
 
 const common = {

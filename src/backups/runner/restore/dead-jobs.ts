@@ -4,13 +4,13 @@
  */
 
 import { addTo } from '../../../core/client/grouping.ts';
-import { shareConfigOf } from '../../../queues/metadata/share-config.ts';
-import { advance, finishedRange, isFinished, lagOf } from '../../../queues/metadata/share-ranges.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
-import { DEAD_LETTER_HEADER } from '../../../core/protocol/topics/dead-letter-headers.ts';
-import { ATTEMPTS_HEADER } from '../../../queues/protocol/delay-headers.ts';
 import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../core/protocol/records/record-batch.ts';
 import { iterateRecords, type RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { DEAD_LETTER_HEADER } from '../../../core/protocol/topics/dead-letter-headers.ts';
+import { shareConfigOf } from '../../../queues/metadata/share-config.ts';
+import { advance, finishedRange, isFinished, lagOf } from '../../../queues/metadata/share-ranges.ts';
+import { ATTEMPTS_HEADER } from '../../../queues/protocol/delay-headers.ts';
 import { TransactionRanges } from './batch-rewriter.ts';
 import type { GroupPlan, Position } from './group-plan.ts';
 import type { History } from './history.ts';

@@ -6,14 +6,14 @@
  * unless the operator asks to rewind it.
  */
 
-import { metadataOfMovedOffset } from '../../../streams/admin/streams-semantics.ts';
 import { addTo } from '../../../core/client/grouping.ts';
 import { isSinkCommit, SINK_COMMIT } from '../../../core/client/sink-commits.ts';
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
 import type { CommittedOffset } from '../../../core/cluster/metadata/sections/groups.ts';
+import { findApps, type StreamsApp } from '../../../core/cluster/metadata/streams-apps.ts';
 import { sharePartitionOf, truncated } from '../../../queues/metadata/sections/share-state.ts';
 import { lagOf, type ShareProgress, type ShareRange } from '../../../queues/metadata/share-ranges.ts';
-import { findApps, type StreamsApp } from '../../../core/cluster/metadata/streams-apps.ts';
+import { metadataOfMovedOffset } from '../../../streams/admin/streams-semantics.ts';
 import type { History } from './history.ts';
 import type { StateSource } from './streams-apps.ts';
 import type { PartitionPlan } from './survey.ts';

@@ -1,11 +1,11 @@
 /** Restores the offsets of groups into topics that the cluster already has. */
 
-import { metadataOfMovedOffset } from '../../../streams/admin/streams-semantics.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { findApps } from '../../../core/cluster/metadata/streams-apps.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { DescribeTopicOrigins } from '../../../core/protocol/messages/topic-origins.ts';
+import { metadataOfMovedOffset } from '../../../streams/admin/streams-semantics.ts';
 import type { Contents } from './contents.ts';
 import { type GroupPlan, isSinkIn, type Position } from './group-plan.ts';
 import type { Backup } from './history.ts';

@@ -4,9 +4,9 @@
  */
 
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { RestoreRecords, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { RESTORE_OFFSETS_MAX } from '../../../core/protocol/recovery/offset-gaps.ts';
 import type { ReadableObjectStore } from '../../../core/storage/object-store/object-store.ts';
+import { RestoreRecords, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { bytesOf, type OffsetRange } from '../manifest.ts';
 import { BatchRewriter } from './batch-rewriter.ts';
 import { type ReadBatches, readBackupRange } from './partition-reader.ts';

@@ -1,9 +1,9 @@
 /** Configs come from the later backup or stay as they are, so a point in time does not undo a pause. */
 
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
-import { shareConfigOf } from '../../../queues/metadata/share-config.ts';
 import { forEachConcurrently } from '../../../core/platform/worker-pool.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { shareConfigOf } from '../../../queues/metadata/share-config.ts';
 import type { GroupPlan } from './group-plan.ts';
 import type { History } from './history.ts';
 import type { Target } from './target.ts';

@@ -8,9 +8,12 @@ import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import { forEachConcurrently } from '../../../core/platform/worker-pool.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { BeginRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { resumeOffsetAfter } from '../../../core/protocol/recovery/offset-gaps.ts';
-import { ArchivedObjectError, type ReadableObjectStore } from '../../../core/storage/object-store/object-store.ts';
+import {
+  ArchivedObjectError,
+  type ReadableObjectStore,
+} from '../../../core/storage/object-store/object-store.ts';
+import { BeginRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { DATA } from '../catalog.ts';
 import { type Manifest, segmentsOf } from '../manifest.ts';
 import { type Contents, planContents } from './contents.ts';

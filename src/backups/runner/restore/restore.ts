@@ -6,11 +6,11 @@
  * in one step. Every step is idempotent, so running the same plan again resumes an interrupted restore.
  */
 
-import { removalTopicOf } from '../../../queues/client/admin/removal-log.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
-import { queueTopicNames } from '../../../queues/client/names.ts';
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
 import { forEachConcurrently } from '../../../core/platform/worker-pool.ts';
+import { removalTopicOf } from '../../../queues/client/admin/removal-log.ts';
+import { queueTopicNames } from '../../../queues/client/names.ts';
 import { EndRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { bytesOf } from '../manifest.ts';
 import { replaceText } from './batch-rewriter.ts';

@@ -11,8 +11,8 @@ import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import type { Api } from '../../../core/protocol/api.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../../core/protocol/feature-levels.ts';
-import { DescribeRestores, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { isStoreError } from '../../../core/storage/object-store/object-store.ts';
+import { DescribeRestores, type StagedTopic } from '../../protocol/messages/restore.ts';
 
 /** A step fails after retrying for this long without progress. */
 const STALLED_MS_MAX = 120_000;

@@ -4,9 +4,12 @@ import {
   COMPRESSION_TYPE,
   withoutIgnoredCompression,
 } from '../../../core/cluster/metadata/ignored-compression.ts';
-import { type MetadataImage, replicationFactorOf, type TopicImage } from '../../../core/cluster/metadata/image.ts';
+import {
+  type MetadataImage,
+  replicationFactorOf,
+  type TopicImage,
+} from '../../../core/cluster/metadata/image.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
-import { queueOf } from '../../../queues/metadata/queue-topics.ts';
 import { isOverride } from '../../../core/cluster/metadata/sections/topics.ts';
 import {
   canonicalTopicConfig,
@@ -14,6 +17,7 @@ import {
   topicConfigOf,
 } from '../../../core/cluster/metadata/topic-config.ts';
 import { didYouMean } from '../../../core/platform/text/nearest.ts';
+import { queueOf } from '../../../queues/metadata/queue-topics.ts';
 import type { Manifest } from '../manifest.ts';
 import type { Backup } from './history.ts';
 import type { RestoreOptions } from './options.ts';

@@ -3,8 +3,8 @@
  * in the controller. It uses only the reader's own permissions, and also runs in browsers.
  */
 
-import type { CommittedOffset, GroupListing } from '../../../core/client/admin/types.ts';
 import type { Admin, OdradekClient } from '../../../client/index.ts';
+import type { CommittedOffset, GroupListing } from '../../../core/client/admin/types.ts';
 import { string } from '../../../core/client/serde.ts';
 import { isSinkCommit } from '../../../core/client/sink-commits.ts';
 import { asError } from '../../../core/platform/as-error.ts';

@@ -3,23 +3,30 @@
  * the super users, and the principals to which the standby's own ACLs give ALTER on the cluster.
  */
 
-import { OPERATION, PERMISSION, RESOURCE } from '../../../core/protocol/access/access.ts';
-import { isEqual } from '../../../core/protocol/access/scram.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { type AclImage, aclProblem, isWildcard } from '../../../core/cluster/metadata/acls.ts';
-import { ACL_PREFIX } from '../../metadata/followed-items.ts';
-import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
-import type { RecordOf } from '../../../core/cluster/metadata/records.ts';
-import { additionOf, entryAt, isFeeder, removalsOf, roleIn, rolesIn } from '../../../core/cluster/metadata/roles.ts';
-import { aclKey } from '../../../core/cluster/metadata/sections/acls.ts';
-import { quotaEntityKey } from '../../../core/cluster/metadata/sections/client-quotas.ts';
-import { markerOf } from '../../../core/cluster/metadata/sections/roles.ts';
-import { credentialKey } from '../../../core/cluster/metadata/sections/scram-credentials.ts';
-import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { removeEntries } from '../../../core/cluster/controller/access/acls.ts';
 import { alterQuotas } from '../../../core/cluster/controller/access/client-quotas.ts';
 import { checkCredential, credentialRecord } from '../../../core/cluster/controller/access/scram-users.ts';
 import type { Draft } from '../../../core/cluster/controller/draft.ts';
+import { type AclImage, aclProblem, isWildcard } from '../../../core/cluster/metadata/acls.ts';
+import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
+import type { RecordOf } from '../../../core/cluster/metadata/records.ts';
+import {
+  additionOf,
+  entryAt,
+  isFeeder,
+  removalsOf,
+  roleIn,
+  rolesIn,
+} from '../../../core/cluster/metadata/roles.ts';
+import { aclKey } from '../../../core/cluster/metadata/sections/acls.ts';
+import { quotaEntityKey } from '../../../core/cluster/metadata/sections/client-quotas.ts';
+import { markerOf } from '../../../core/cluster/metadata/sections/roles.ts';
+import { credentialKey } from '../../../core/cluster/metadata/sections/scram-credentials.ts';
+import { OPERATION, PERMISSION, RESOURCE } from '../../../core/protocol/access/access.ts';
+import { isEqual } from '../../../core/protocol/access/scram.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { ACL_PREFIX } from '../../metadata/followed-items.ts';
+import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 
 /** What the source has done to a user or an ACL. */
 export interface AccessChange {

@@ -1,9 +1,22 @@
 /** Handles the cut that a standby holds: its beginning, each step to a later cut, its promotion and its retirement. */
 
-import { EMPTY_IMAGE } from '../../../node/metadata.ts';
+import type { ControllerConfig } from '../../../core/cluster/controller/config.ts';
+import { type Decision, Draft } from '../../../core/cluster/controller/draft.ts';
+import { attempt } from '../../../core/cluster/controller/responses.ts';
+import { setConfigs } from '../../../core/cluster/controller/topics/topic-configs.ts';
+import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
+import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
+import { isSelected, selectsAll } from '../../../core/cluster/metadata/name-patterns.ts';
+import type { RecordOf } from '../../../core/cluster/metadata/records.ts';
+import { formerNameOf, isNamed } from '../../../core/cluster/metadata/sections/topics.ts';
 import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../core/protocol/feature-levels.ts';
+import { EMPTY_IMAGE } from '../../../node/metadata.ts';
+import { changedItems, groupKey, progressPrefix, USER_PREFIX } from '../../metadata/followed-items.ts';
+import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
+import { partitionsIn } from '../../metadata/sections/standbys.ts';
+import { selectionOf } from '../../metadata/standby-selection.ts';
 import { isLeased, MIRROR_STATE, type MirrorsDescription } from '../../protocol/messages/mirror.ts';
 import type {
   CutPosition,
@@ -14,19 +27,6 @@ import type {
   StoreCutRequest,
   StoreStandbyCut,
 } from '../../protocol/messages/standby.ts';
-import { changedItems, groupKey, progressPrefix, USER_PREFIX } from '../../metadata/followed-items.ts';
-import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
-import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
-import { isSelected, selectsAll } from '../../../core/cluster/metadata/name-patterns.ts';
-import type { RecordOf } from '../../../core/cluster/metadata/records.ts';
-import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
-import { partitionsIn } from '../../metadata/sections/standbys.ts';
-import { formerNameOf, isNamed } from '../../../core/cluster/metadata/sections/topics.ts';
-import { selectionOf } from '../../metadata/standby-selection.ts';
-import type { ControllerConfig } from '../../../core/cluster/controller/config.ts';
-import { type Decision, Draft } from '../../../core/cluster/controller/draft.ts';
-import { attempt } from '../../../core/cluster/controller/responses.ts';
-import { setConfigs } from '../../../core/cluster/controller/topics/topic-configs.ts';
 import { dismissFeeders } from './access.ts';
 import { sourceKeyOf } from './deferred-access.ts';
 import { copiesOf, ItemWriter } from './items.ts';

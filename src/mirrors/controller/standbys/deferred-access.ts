@@ -3,12 +3,12 @@
  * its users, ACLs and quotas are stored under keys of their own, and take effect when an administrator seals the standby.
  */
 
-import { PERMISSION } from '../../../core/protocol/access/access.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { ACL_PREFIX, USER_PREFIX } from '../../metadata/followed-items.ts';
 import type { MetadataRecord } from '../../../core/cluster/metadata/records.ts';
 import { aclKey } from '../../../core/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../core/cluster/metadata/sections/scram-credentials.ts';
+import { PERMISSION } from '../../../core/protocol/access/access.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { ACL_PREFIX, USER_PREFIX } from '../../metadata/followed-items.ts';
 
 /** Precedes the key of a deferred item. Empty data is a deferred removal. */
 export const DEFERRED_PREFIX = 'deferred ';

@@ -1,15 +1,15 @@
 /** Makes a standby follow the groups of its source, and their progress in the copied topics. */
 
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL, requireLevel } from '../../../core/protocol/feature-levels.ts';
-import type { MetadataImage, TopicImage } from '../../../core/cluster/metadata/image.ts';
-import { hasValidBits } from '../../../queues/metadata/packed-ranges.ts';
-import type { MetadataRecord, RecordOf } from '../../../core/cluster/metadata/records.ts';
-import { areAscending, RANGE_STATE } from '../../../queues/metadata/share-ranges.ts';
+import { admitGroup } from '../../../backups/controller/restores.ts';
 import type { ControllerConfig } from '../../../core/cluster/controller/config.ts';
 import type { Draft } from '../../../core/cluster/controller/draft.ts';
-import { admitGroup } from '../../../backups/controller/restores.ts';
 import { unknownPartition } from '../../../core/cluster/controller/responses.ts';
+import type { MetadataImage, TopicImage } from '../../../core/cluster/metadata/image.ts';
+import type { MetadataRecord, RecordOf } from '../../../core/cluster/metadata/records.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../core/protocol/feature-levels.ts';
+import { hasValidBits } from '../../../queues/metadata/packed-ranges.ts';
+import { areAscending, RANGE_STATE } from '../../../queues/metadata/share-ranges.ts';
 
 /** An unchanged offset is committed again after this time, so that it does not expire on the standby. */
 const RECOMMIT_MS = 3_600_000;

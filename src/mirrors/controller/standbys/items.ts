@@ -1,24 +1,24 @@
 /** Applies the items of a source's metadata (`followed-items.ts`) to a standby. No record is written unchecked. */
 
-import { isEqual } from '../../../core/protocol/access/scram.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
-import type { CutItem } from '../../protocol/messages/standby.ts';
-import { progressPrefix } from '../../metadata/followed-items.ts';
+import { copySessionEnd } from '../../../core/cluster/controller/access/session-ends.ts';
+import type { ControllerConfig } from '../../../core/cluster/controller/config.ts';
+import type { Draft } from '../../../core/cluster/controller/draft.ts';
+import { replaceGroup } from '../../../core/cluster/controller/group-configs.ts';
+import { attempt } from '../../../core/cluster/controller/responses.ts';
 import type { MetadataImage, TopicImage } from '../../../core/cluster/metadata/image.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import type { MetadataRecord, RecordOf } from '../../../core/cluster/metadata/records.ts';
 import { entryAt } from '../../../core/cluster/metadata/roles.ts';
 import { aclKey } from '../../../core/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../core/cluster/metadata/sections/scram-credentials.ts';
-import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { isNamed } from '../../../core/cluster/metadata/sections/topics.ts';
 import { endInItemKey } from '../../../core/cluster/metadata/session-end-keys.ts';
-import { copySessionEnd } from '../../../core/cluster/controller/access/session-ends.ts';
-import type { ControllerConfig } from '../../../core/cluster/controller/config.ts';
-import type { Draft } from '../../../core/cluster/controller/draft.ts';
-import { replaceGroup } from '../../../core/cluster/controller/group-configs.ts';
-import { attempt } from '../../../core/cluster/controller/responses.ts';
+import { isEqual } from '../../../core/protocol/access/scram.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { progressPrefix } from '../../metadata/followed-items.ts';
+import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
+import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
+import type { CutItem } from '../../protocol/messages/standby.ts';
 import { feedersOf, followAcl, followQuotas, followUser, keptPrincipalsOf } from './access.ts';
 import { checkKey, DEFERRED_PREFIX, givesAccess, isOfGroup, sourceKeyOf } from './deferred-access.ts';
 import {

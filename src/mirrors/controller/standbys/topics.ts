@@ -3,15 +3,15 @@
  * the held cut still needs the earlier one.
  */
 
+import { type Decision, Draft } from '../../../core/cluster/controller/draft.ts';
+import type { MetadataImage, TopicImage } from '../../../core/cluster/metadata/image.ts';
+import { formerNameOf } from '../../../core/cluster/metadata/sections/topics.ts';
 import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { topicNameProblem } from '../../../core/protocol/topics/topic-name.ts';
+import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { type RecoverTopic, recoveryMirrorOf } from '../../protocol/messages/standby.ts';
-import { topicNameProblem } from '../../../core/protocol/topics/topic-name.ts';
-import type { MetadataImage, TopicImage } from '../../../core/cluster/metadata/image.ts';
-import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
-import { formerNameOf } from '../../../core/cluster/metadata/sections/topics.ts';
-import { type Decision, Draft } from '../../../core/cluster/controller/draft.ts';
 import { clearProgress, readersOf } from './groups.ts';
 
 /** Hides a copy. The stored items can bring back the progress of its groups. */

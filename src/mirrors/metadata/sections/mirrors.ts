@@ -1,18 +1,18 @@
 /** The state of the mirrors that copy topics into this cluster. The mirror processes store nothing themselves. */
 
+import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
+import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
+import { type FieldsOf, section } from '../../../core/cluster/metadata/section.ts';
+import { groups } from '../../../core/cluster/metadata/sections/groups.ts';
+import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { array, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import {
   MIRROR_STATE,
   mirrorFields,
   mirrorTopicFields,
   sourceEpochFields,
 } from '../../protocol/messages/mirror.ts';
-import { array, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
-import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
-import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
-import { type FieldsOf, section } from '../../../core/cluster/metadata/section.ts';
-import { groups } from '../../../core/cluster/metadata/sections/groups.ts';
-import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
 
 const since = FEATURE_LEVEL.mirrors;
 

@@ -1,14 +1,14 @@
 /** The cut that this cluster holds as the standby of another, for each mirror that runs with `--standby`. */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { cutPositionFields, itemData, itemKey } from '../../protocol/messages/standby.ts';
-import { array, bool, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../../../core/cluster/metadata/section.ts';
+import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { array, bool, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import { cutPositionFields, itemData, itemKey } from '../../protocol/messages/standby.ts';
 import type { mirrors } from './mirrors.ts';
 import { partitionsIn, withPartitions } from './standbys.ts';
-import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
 
 const since = FEATURE_LEVEL.standbys;
 

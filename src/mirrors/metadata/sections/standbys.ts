@@ -1,12 +1,12 @@
 /** The standbys of this cluster, and the cut that each of them holds. Compaction and purging stay behind that cut. */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { heldPositionFields, standbyFields } from '../../protocol/messages/standby.ts';
-import { array, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../../../core/cluster/metadata/section.ts';
 import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { array, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import { heldPositionFields, standbyFields } from '../../protocol/messages/standby.ts';
 
 const since = FEATURE_LEVEL.standbys;
 

@@ -2,8 +2,19 @@
 
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, int8, int16, int32, int64, records, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { topicOrigins } from '../../../core/protocol/messages/topic-origins.ts';
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 
 /** A standby takes over once the active process has sent no heartbeat for this long. */
 const MIRROR_LEASE_MS = 10_000;

@@ -2,8 +2,8 @@
 
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { topicOrigins } from '../../../core/protocol/messages/topic-origins.ts';
+import { array, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 
 /** The `problem` of a topic between ReverseMirror and RewindMirror. Its state is `stopped`. */
 export const REVERSING = 'its reversal is unfinished; run "odradek mirror reverse" again';

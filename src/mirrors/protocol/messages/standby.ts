@@ -2,7 +2,17 @@
 
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, bytes, int8, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import {
+  array,
+  bool,
+  bytes,
+  int8,
+  int32,
+  int64,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 import { lineage, patterns } from './mirror.ts';
 
 /** A cut contains ACLs and SCRAM credentials, so even reading one requires the permission that can change them. */

@@ -1,5 +1,6 @@
 /** Keeps a copy for each selected topic of the source, and decides whether the copies hold a cut. */
 
+import { inRequests } from '../../../backups/runner/restore/target.ts';
 import { ERROR_CODE } from '../../../core/protocol/errors/errors.ts';
 import {
   MIRROR_STATE,
@@ -7,7 +8,6 @@ import {
   type MirroredTopic,
   MirrorTopics,
 } from '../../protocol/messages/mirror.ts';
-import { inRequests } from '../../../backups/runner/restore/target.ts';
 import type { CopyContext, TopicCopy } from '../partition-copy.ts';
 import { configsOf } from '../topics.ts';
 import type { SourceCut, SourceTopic } from './source-cuts.ts';

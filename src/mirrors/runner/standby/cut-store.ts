@@ -1,6 +1,7 @@
 /** Makes a cut the held one. It sends each cluster only what that is not known to have. */
 
 import { forEachConcurrently } from '../../../core/platform/worker-pool.ts';
+import { mirroredProducerId } from '../../../core/protocol/records/producer-id-ranges.ts';
 import {
   type CutItem,
   DescribeHeldCut,
@@ -9,7 +10,6 @@ import {
   type StoreCutRequest,
   StoreStandbyCut,
 } from '../../protocol/messages/standby.ts';
-import { mirroredProducerId } from '../../../core/protocol/records/producer-id-ranges.ts';
 import { type Link, sendToCopy } from '../partition-copy.ts';
 import { configsOf } from '../topics.ts';
 import type { Pair } from './copies.ts';

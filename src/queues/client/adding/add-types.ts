@@ -1,12 +1,12 @@
 /** The options and results of adding, delaying and scheduling jobs. */
 
-import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import { ClientError, isRetriable } from '../../../core/client/errors.ts';
 import type { HeadersInput } from '../../../core/client/producer/record.ts';
 import type { Transaction } from '../../../core/client/producer/transactional-producer.ts';
 import type { Abortable } from '../../../core/client/waiting.ts';
 import type { WriteTimeout } from '../../../core/client/write-deadline.ts';
+import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { Backoff, JobPriority } from '../types.ts';
 import type { UncheckedPriority } from '../unchecked-types.ts';
 

@@ -4,14 +4,7 @@
  * tracked job goes to the leader of the status topic.
  */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { cancelUntracked } from '../admin/job-control.ts';
-import { SCANNED_JOBS_MAX } from '../admin/plain-jobs.ts';
-import { findRetries, removeRetries } from '../admin/retries.ts';
 import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
 import type { CloseOptions } from '../../../core/client/close-limit.ts';
 import { ClientError } from '../../../core/client/errors.ts';
@@ -27,6 +20,13 @@ import {
 import { string } from '../../../core/client/serde.ts';
 import { abortable, atMostUntil, onAbort, throwIfAborted } from '../../../core/client/waiting.ts';
 import { type WriteDeadline, within } from '../../../core/client/write-deadline.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { DELAY_HEADER, positionalJobId, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
+import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
+import { cancelUntracked } from '../admin/job-control.ts';
+import { SCANNED_JOBS_MAX } from '../admin/plain-jobs.ts';
+import { findRetries, removeRetries } from '../admin/retries.ts';
 import { ClaimableDelays } from '../claims/claimable-delays.ts';
 import type { QueueContext } from '../context.ts';
 import { PRIORITIES } from '../names.ts';

@@ -1,12 +1,8 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
-import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
-import {
-  DELAY_HEADER,
-  DELAY_HEADER_PREFIX,
-  SCHEDULE_PREFIX,
-} from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX, SCHEDULE_PREFIX } from '../../protocol/delay-headers.ts';
 import {
   contentOf,
   type DelayEntry,

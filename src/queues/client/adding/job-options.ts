@@ -1,22 +1,5 @@
 /** Validates the options of jobs and schedules, and translates them to the headers of a delay topic. */
 
-import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
-import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
-import {
-  DELAY_HEADER,
-  DELAY_HEADER_PREFIX,
-  DELAY_ID_BYTES_MAX,
-  DELAY_MS_MAX,
-  EVERY_MS,
-  JOB_ID_HEADER,
-} from '../../protocol/delay-headers.ts';
-import {
-  JOB_NAME_HEADER,
-  TRACKING_HEADER,
-  textBytes,
-  trackingOf,
-} from '../../protocol/job-tracking.ts';
-import type { RecordHeader, RecordInput } from '../../../core/protocol/records/record-batch-builder.ts';
 import { ClientError } from '../../../core/client/errors.ts';
 import {
   check,
@@ -31,6 +14,18 @@ import {
   type TableStyle,
 } from '../../../core/client/option-rules.ts';
 import { string } from '../../../core/client/serde.ts';
+import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
+import type { RecordHeader, RecordInput } from '../../../core/protocol/records/record-batch-builder.ts';
+import {
+  DELAY_HEADER,
+  DELAY_HEADER_PREFIX,
+  DELAY_ID_BYTES_MAX,
+  DELAY_MS_MAX,
+  EVERY_MS,
+  JOB_ID_HEADER,
+} from '../../protocol/delay-headers.ts';
+import { JOB_NAME_HEADER, TRACKING_HEADER, textBytes, trackingOf } from '../../protocol/job-tracking.ts';
+import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import { bullMqHint } from '../bullmq/bullmq-options.ts';
 import { PRIORITIES } from '../names.ts';
 import { attempts, backoff } from '../options.ts';

@@ -3,11 +3,11 @@
  * written, so that it cannot be mistaken for one of them, and removed afterwards, so that a rejected job replaces none.
  */
 
-import { asError } from '../../../core/platform/as-error.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../../../core/client/admin/calls.ts';
-import { findRetries, type Retry, removeRetries } from '../admin/retries.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { atMostUntil } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { findRetries, type Retry, removeRetries } from '../admin/retries.ts';
 
 /** After a failed search, jobs are added without one for this long. Adding must not depend on all partitions. */
 const PAUSE_MS = 10_000;

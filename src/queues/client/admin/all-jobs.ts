@@ -1,13 +1,13 @@
 /** With `allJobs`, extends the lists and the dead letters of `Admin` to the jobs that only the status topic has. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { check } from '../../../core/client/option-rules.ts';
+import { abortedError } from '../../../core/client/waiting.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { statusTopicOf } from '../../protocol/job-tracking.ts';
-import { check } from '../../../core/client/option-rules.ts';
 import { lastStackOf } from '../tracking/job-details.ts';
 import { isClaimable, type StoredStatus } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
-import { abortedError } from '../../../core/client/waiting.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { filterOf, Matcher } from './dead-letter-records.ts';
 import { checkLetterLimit, listDeadLetters, removeDeadLetters } from './dead-letters.ts';
 import type { JobPage, ListedJob, ListJobsOptions } from './job-types.ts';

@@ -1,6 +1,11 @@
 /** Converts between dead letters and records, and validates the selection of dead letters. */
 
+import { ClientError } from '../../../core/client/errors.ts';
+import { shown } from '../../../core/client/option-rules.ts';
+import type { ProducerRecord } from '../../../core/client/producer/record.ts';
+import type { TopicPartition } from '../../../core/client/topic-partition.ts';
 import { firstIndex } from '../../../core/platform/binary-search.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
 import {
   DEAD_LETTER_HEADER,
   DEAD_LETTER_HEADER_PREFIX,
@@ -13,11 +18,6 @@ import {
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import { shown } from '../../../core/client/option-rules.ts';
-import type { ProducerRecord } from '../../../core/client/producer/record.ts';
-import type { TopicPartition } from '../../../core/client/topic-partition.ts';
 import type { DeadLetter, DeadLetterFilter, DeadLetterSelection } from './types.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -1,20 +1,20 @@
 /** Lists, counts, redrives and purges the dead letters of a queue. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { describeTopics } from '../../../core/client/admin/topics.ts';
+import { ClientError } from '../../../core/client/errors.ts';
+import { shown } from '../../../core/client/option-rules.ts';
 import { firstIndex } from '../../../core/platform/binary-search.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { CountRecords } from '../../../core/protocol/messages/count-records.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { trackingOf } from '../../protocol/job-tracking.ts';
 import {
   DEAD_LETTER_IDS_PER_REQUEST_MAX,
   FindDeadLetters,
 } from '../../protocol/messages/find-dead-letters.ts';
-import { trackingOf } from '../../protocol/job-tracking.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import { shown } from '../../../core/client/option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
 import { checkOwner, foreignTopics } from '../ownership.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { describeTopics } from '../../../core/client/admin/topics.ts';
 import { deadLetterOf, filterOf, invalid, jobOf, Matcher, parsePosition } from './dead-letter-records.ts';
 import { LetterOwners } from './letter-owners.ts';
 import {

@@ -1,18 +1,18 @@
 /** Reads the entries of a queue's delay topic, page by page. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { only } from '../../../core/client/admin/retry.ts';
 import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
+import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { textBytes, trackingOf } from '../../protocol/job-tracking.ts';
 import {
   DELAYED_IDS_PER_REQUEST_MAX,
   DELAYED_PAGE_ENTRIES_MAX,
   ListDelayedRecords,
 } from '../../protocol/messages/list-delayed-records.ts';
-import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { textBytes, trackingOf } from '../../protocol/job-tracking.ts';
 import { queueTopicNames } from '../names.ts';
 import { checkOwner } from '../ownership.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { only } from '../../../core/client/admin/retry.ts';
 import { findTopic } from './partition-reads.ts';
 
 export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];

@@ -1,7 +1,7 @@
 /** The public types of finding a job and of draining a queue. */
 
-import type { JobState, JobStatus } from '../tracking/job-status.ts';
 import type { CallOptions } from '../../../core/client/waiting.ts';
+import type { JobState, JobStatus } from '../tracking/job-status.ts';
 import type { ListedJob } from './job-types.ts';
 import type { DeadLetter } from './types.ts';
 

@@ -1,11 +1,16 @@
 /** Finds and cancels single jobs wherever they are, and pauses and drains whole queues. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { alterConfigs } from '../../../core/client/admin/configs.ts';
+import { check, object, ofType } from '../../../core/client/option-rules.ts';
+import { Producer } from '../../../core/client/producer/producer.ts';
+import { CALL_RULES } from '../../../core/client/waiting.ts';
 import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
 import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import {
   DELAY_HEADER_PREFIX,
   JOB_ID_HEADER,
@@ -13,9 +18,7 @@ import {
   REPLY_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
 import { type JobContent, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
-import { check, object, ofType } from '../../../core/client/option-rules.ts';
-import { Producer } from '../../../core/client/producer/producer.ts';
+import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import { lookupId, withoutTracking } from '../adding/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
 import { foreignTopics } from '../ownership.ts';
@@ -27,9 +30,6 @@ import {
   type StoredStatus,
 } from '../tracking/status-topic.ts';
 import { explainUnknownConfig } from '../unsupported.ts';
-import { CALL_RULES } from '../../../core/client/waiting.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { alterConfigs } from '../../../core/client/admin/configs.ts';
 import { listDeadLetters } from './dead-letters.ts';
 import { contentOf, type DelayEntry, delayEntries, delayedIdOf, targetOf } from './delay-entries.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';

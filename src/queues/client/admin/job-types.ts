@@ -1,8 +1,8 @@
 /** The option and result types of `listJobs`. */
 
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { TopicPartition } from '../../../core/client/topic-partition.ts';
 import type { CallOptions } from '../../../core/client/waiting.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 
 /** What a partition leader knows about an unfinished job. */
 export interface ListedJobState {

@@ -1,7 +1,15 @@
 /** Lists and discards the jobs that have entered a queue. Their states come from the partition leaders. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { only } from '../../../core/client/admin/retry.ts';
+import { ClientError } from '../../../core/client/errors.ts';
+import { check, checkedLater, integer, object, oneOf, shown } from '../../../core/client/option-rules.ts';
+import type { TopicPartition } from '../../../core/client/topic-partition.ts';
+import { CALL_RULES } from '../../../core/client/waiting.ts';
 import { firstIndex } from '../../../core/platform/binary-search.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { ATTEMPTS_HEADER, JOB_ID_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
 import {
   DiscardShareRecords,
   type ListedShareRange,
@@ -9,16 +17,8 @@ import {
   SHARE_RANGES_PER_REQUEST_MAX,
   SHARE_RECORD_STATES,
 } from '../../protocol/messages/share-records.ts';
-import { ATTEMPTS_HEADER, JOB_ID_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import { check, checkedLater, integer, object, oneOf, shown } from '../../../core/client/option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
 import { foreignTopics } from '../ownership.ts';
-import type { TopicPartition } from '../../../core/client/topic-partition.ts';
-import { CALL_RULES } from '../../../core/client/waiting.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { only } from '../../../core/client/admin/retry.ts';
 import type { JobPage, ListedJob, ListedJobState, ListJobsOptions } from './job-types.ts';
 import { findTopic, type PartitionRef, partitionsOf, readCommitted } from './partition-reads.ts';
 

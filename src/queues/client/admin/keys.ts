@@ -1,5 +1,8 @@
 /** Merges the largest keys of a fair queue's partitions. `Admin` loads this module on demand. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { check, integer, object } from '../../../core/client/option-rules.ts';
+import { CALL_RULES, type CallOptions } from '../../../core/client/waiting.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import {
@@ -8,12 +11,9 @@ import {
   type ListedShareKey,
   ListShareKeys,
 } from '../../protocol/messages/list-share-keys.ts';
-import { check, integer, object } from '../../../core/client/option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
 import { isForeign } from '../ownership.ts';
 import { unsupported } from '../unsupported.ts';
-import { CALL_RULES, type CallOptions } from '../../../core/client/waiting.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { atLeader, type PartitionRef } from './partition-reads.ts';
 import { QueueSurvey } from './survey.ts';
 

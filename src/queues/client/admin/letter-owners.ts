@@ -1,18 +1,13 @@
 /** Tells the owners of tracked jobs that their dead letters were redriven or purged. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import type { ProducerRecord, RecordMetadata } from '../../../core/client/producer/record.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { commandRecord, type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import { JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import {
-  commandRecord,
-  type Tracking,
-  trackingOf,
-  trackingText,
-} from '../../protocol/job-tracking.ts';
-import type { ProducerRecord, RecordMetadata } from '../../../core/client/producer/record.ts';
 import { withoutTracking } from '../adding/job-options.ts';
 import { hasStatusTopic, StatusTopic } from '../tracking/status-topic.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import type { DeadLetter } from './types.ts';
 
 const APPLY_WAIT_MS = 2_000;

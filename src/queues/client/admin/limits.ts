@@ -1,8 +1,8 @@
 /** Completes the removal of a queue's limit. Our API stores one as a group config, and BullMQ in the status topic. */
 
-import { editionAdvice } from '../../../core/platform/editions.ts';
 import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { alterConfigs } from '../../../core/client/admin/configs.ts';
+import { editionAdvice } from '../../../core/platform/editions.ts';
 import { StoredJobs } from './stored-jobs.ts';
 
 export const QUEUE_LIMITS = [

@@ -1,5 +1,7 @@
 /** Combines the requests that count the parts of queues into one `DescribeQueueParts` request per leader. */
 
+import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import { addTo } from '../../../core/client/grouping.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import {
@@ -8,8 +10,6 @@ import {
   QUEUE_PARTS_MAX,
   type QueuePartKind,
 } from '../../protocol/messages/describe-queue-parts.ts';
-import type { Cluster } from '../../../core/client/cluster/cluster.ts';
-import { addTo } from '../../../core/client/grouping.ts';
 
 /** Up to this many parts are sent as requests of their own, which every release serves. */
 const SINGLES_AT_ONCE = 10;

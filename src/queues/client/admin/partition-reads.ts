@@ -3,6 +3,20 @@
  * wasteful for one page of dead letters.
  */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { check, isUnknownTopic, only } from '../../../core/client/admin/retry.ts';
+import { describeTopics } from '../../../core/client/admin/topics.ts';
+import type { DescribeOptions, TopicDescription } from '../../../core/client/admin/types.ts';
+import { continues } from '../../../core/client/cluster/lineage.ts';
+import type { PartitionMetadata } from '../../../core/client/cluster/metadata-cache.ts';
+import type { Attempt } from '../../../core/client/cluster/rpc.ts';
+import {
+  EARLIEST_TIMESTAMP,
+  LATEST_TIMESTAMP,
+  listOffset,
+} from '../../../core/client/consumer/offset-resolver.ts';
+import { ISOLATION } from '../../../core/client/consumer/options.ts';
+import type { TopicPartition } from '../../../core/client/topic-partition.ts';
 import { loadCodec } from '../../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { Fetch } from '../../../core/protocol/messages/fetch.ts';
@@ -17,16 +31,6 @@ import {
   splitBatches,
 } from '../../../core/protocol/records/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../core/protocol/records/record-decoder.ts';
-import { continues } from '../../../core/client/cluster/lineage.ts';
-import type { PartitionMetadata } from '../../../core/client/cluster/metadata-cache.ts';
-import type { Attempt } from '../../../core/client/cluster/rpc.ts';
-import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../../core/client/consumer/offset-resolver.ts';
-import { ISOLATION } from '../../../core/client/consumer/options.ts';
-import type { TopicPartition } from '../../../core/client/topic-partition.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { check, isUnknownTopic, only } from '../../../core/client/admin/retry.ts';
-import { describeTopics } from '../../../core/client/admin/topics.ts';
-import type { DescribeOptions, TopicDescription } from '../../../core/client/admin/types.ts';
 
 const FETCH_BYTES = 256 * 1024;
 

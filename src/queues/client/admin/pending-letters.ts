@@ -3,6 +3,9 @@
  * for those that are on their way.
  */
 
+import { type AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../../../core/client/admin/calls.ts';
+import type { TopicPartition } from '../../../core/client/topic-partition.ts';
+import { throwIfAborted } from '../../../core/client/waiting.ts';
 import { sleep } from '../../../core/platform/time/retry.ts';
 import {
   type ListedShareRange,
@@ -10,9 +13,6 @@ import {
   SHARE_RECORD_STATES,
 } from '../../protocol/messages/share-records.ts';
 import { queueTopicNames } from '../names.ts';
-import type { TopicPartition } from '../../../core/client/topic-partition.ts';
-import { throwIfAborted } from '../../../core/client/waiting.ts';
-import { type AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../../../core/client/admin/calls.ts';
 import { jobPartitions } from './job-control.ts';
 import { rangesOf } from './jobs.ts';
 import { findTopic, offsetOf, partitionsOf } from './partition-reads.ts';

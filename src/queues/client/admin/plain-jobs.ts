@@ -3,19 +3,19 @@
  * its partitions, delay topic and dead-letter topic with the tickets of tracked jobs.
  */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { ATTEMPTS_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
 import { type JobContent, trackingOf } from '../../protocol/job-tracking.ts';
+import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { PRIORITIES, type QueueTopicNames, queueTopicNames } from '../names.ts';
 import { foreignTopics, isForeign } from '../ownership.ts';
 import type { JobStateCounts } from '../tracking/job-record-types.ts';
 import type { JobState, JobStatus } from '../tracking/job-status.ts';
 import type { TopicCounts } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
 import { countDeadLetters, listDeadLetters, removeDeadLetters } from './dead-letters.ts';
 import { contentOf, type DelayEntry, delayedIdOf, delayPage, targetOf, textOf } from './delay-entries.ts';
 import { deadLetterOf, jobPartitions, locate, Remover } from './job-control.ts';

@@ -1,5 +1,6 @@
 /** Ends the delay or the long backoff of an untracked job. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { PromoteDelayedRecords } from '../../protocol/messages/promote-delayed-records.ts';
@@ -7,7 +8,6 @@ import { lookupId } from '../adding/job-options.ts';
 import { checkQueueName, queueTopicNames } from '../names.ts';
 import { checkOwner } from '../ownership.ts';
 import { unsupported } from '../unsupported.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { atLeader, findTopic, partitionsOf } from './partition-reads.ts';
 
 /**

@@ -1,26 +1,21 @@
 /** Lists, describes and deletes queues. `Admin` loads this module on demand. */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { DescribeConfigs } from '../../../core/protocol/messages/describe-configs.ts';
-import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
-import {
-  checkQueueName,
-  type QueueTopicNames,
-  queueTopicNames,
-  REPLY_RETENTION_MS,
-} from '../names.ts';
-import { ForeignTopicError, isForeign } from '../ownership.ts';
-import { StatusTopic } from '../tracking/status-topic.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../../../core/client/admin/calls.ts';
 import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../../../core/client/admin/configs.ts';
 import { deleteGroup } from '../../../core/client/admin/groups.ts';
 import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import { findShareGroup } from './share-groups.ts';
 import { deleteTopic } from '../../../core/client/admin/topic-changes.ts';
 import { listTopics, lookUpTopicIds } from '../../../core/client/admin/topics.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { DescribeConfigs } from '../../../core/protocol/messages/describe-configs.ts';
+import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import { checkQueueName, type QueueTopicNames, queueTopicNames, REPLY_RETENTION_MS } from '../names.ts';
+import { ForeignTopicError, isForeign } from '../ownership.ts';
+import { StatusTopic } from '../tracking/status-topic.ts';
 import { findTopic, type PartitionRef } from './partition-reads.ts';
 import { removalTopicOf } from './removal-log.ts';
+import { findShareGroup } from './share-groups.ts';
 import { QueueSurvey } from './survey.ts';
 import type { QueueDescription, QueuePartition } from './types.ts';
 

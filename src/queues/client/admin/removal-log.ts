@@ -4,24 +4,24 @@
  * written in the same transaction as the redriven jobs.
  */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import { backoffMs, retry } from '../../../core/platform/time/retry.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { parseRemovals, RemovedOffsets } from '../../protocol/removed-offsets.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
-import { continuedEnd } from '../../../core/protocol/recovery/lineage.ts';
-import { lineageOf } from '../../../core/client/cluster/lineage.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import type { ProducerRecord, RecordMetadata } from '../../../core/client/producer/record.ts';
-import { TransactionalProducer } from '../../../core/client/producer/transactional-producer.ts';
-import { queueTopicNames } from '../names.ts';
-import { throwIfAborted } from '../../../core/client/waiting.ts';
 import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { deleteRecords } from '../../../core/client/admin/logs.ts';
 import { only } from '../../../core/client/admin/retry.ts';
 import { createTopic } from '../../../core/client/admin/topic-changes.ts';
 import { successorOf } from '../../../core/client/admin/topics.ts';
 import type { TopicDescription } from '../../../core/client/admin/types.ts';
+import { lineageOf } from '../../../core/client/cluster/lineage.ts';
+import { ClientError } from '../../../core/client/errors.ts';
+import type { ProducerRecord, RecordMetadata } from '../../../core/client/producer/record.ts';
+import { TransactionalProducer } from '../../../core/client/producer/transactional-producer.ts';
+import { throwIfAborted } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { backoffMs, retry } from '../../../core/platform/time/retry.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { continuedEnd } from '../../../core/protocol/recovery/lineage.ts';
+import { parseRemovals, RemovedOffsets } from '../../protocol/removed-offsets.ts';
+import { queueTopicNames } from '../names.ts';
 import {
   atLeader,
   findTopic,

@@ -3,16 +3,16 @@
  * topic, and can move from the first to the second at any time. No search reads waiting jobs or other delayed ones.
  */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
 import { ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { Metadata } from '../../../core/protocol/messages/metadata.ts';
-import { type ListedShareRange, SHARE_RECORD_STATES } from '../../protocol/messages/share-records.ts';
 import { retryKeyOf } from '../../protocol/delay-headers.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
+import { type ListedShareRange, SHARE_RECORD_STATES } from '../../protocol/messages/share-records.ts';
 import { PRIORITIES, queueTopicNames } from '../names.ts';
 import { isForeign } from '../ownership.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { type DelayEntry, delayedIdOf, isRetry, retriesWithIds } from './delay-entries.ts';
 import { Remover } from './job-control.ts';
 import type { ListedJob } from './job-types.ts';

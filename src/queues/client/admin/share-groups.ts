@@ -1,18 +1,18 @@
 /** Describes share groups, and reads, changes and deletes their start offsets (KIP-932). */
 
-import { ERROR_CODE, KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
-import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
-import { DescribeShareGroupOffsets } from '../../protocol/messages/describe-share-group-offsets.ts';
-import { ShareGroupDescribe } from '../../protocol/messages/share-group-describe.ts';
-import type { PartitionOffset } from '../../../core/client/consumer/options.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import { addTo } from '../../../core/client/grouping.ts';
 import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import type { ShareGroupOffset } from '../../../core/client/admin/operation-types.ts';
 import { groupDescription } from '../../../core/client/admin/responses.ts';
 import { check, only } from '../../../core/client/admin/retry.ts';
 import type { DescribeOptions, GroupDescription } from '../../../core/client/admin/types.ts';
+import type { PartitionOffset } from '../../../core/client/consumer/options.ts';
+import { ClientError } from '../../../core/client/errors.ts';
+import { addTo } from '../../../core/client/grouping.ts';
+import { ERROR_CODE, KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
+import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
+import { DescribeShareGroupOffsets } from '../../protocol/messages/describe-share-group-offsets.ts';
+import { ShareGroupDescribe } from '../../protocol/messages/share-group-describe.ts';
 
 const errorOf = ({ errorCode }: { readonly errorCode: number }) => errorCode;
 const errorOfGroup = ({ groups }: { readonly groups: readonly { readonly errorCode: number }[] }) =>

@@ -1,7 +1,8 @@
 /** Reads the jobs of a status topic with their contents, by how they are delivered. */
 
-import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import type { JobContent } from '../../protocol/job-tracking.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
 import type { JobState } from '../tracking/job-status.ts';
 import {
   hasStatusTopic,
@@ -10,7 +11,6 @@ import {
   type StoredStatus,
   type TopicCounts,
 } from '../tracking/status-topic.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { batchesOf, type Pages } from './pages.ts';
 
 const NO_CONTENT: JobContent = { key: null, value: null, headers: [] };

@@ -1,18 +1,18 @@
 /** Looks up what the descriptions of a set of queues need, with requests that all of them share. */
 
-import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { DescribeConfigs } from '../../../core/protocol/messages/describe-configs.ts';
-import type { QUEUE_PART_APIS, QueuePartKind } from '../../protocol/messages/describe-queue-parts.ts';
-import type { MissedJobs, PartitionEnd } from '../../protocol/messages/list-jobs.ts';
-import type { MetadataResponse } from '../../../core/protocol/messages/metadata.ts';
-import { ShareGroupDescribe } from '../../protocol/messages/share-group-describe.ts';
-import { queueTopicNames } from '../names.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../../../core/client/admin/calls.ts';
 import { resourceOf } from '../../../core/client/admin/configs.ts';
 import { topicDescription } from '../../../core/client/admin/responses.ts';
 import { check, only } from '../../../core/client/admin/retry.ts';
 import { finderOf, requestNamedTopics } from '../../../core/client/admin/topics.ts';
+import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { DescribeConfigs } from '../../../core/protocol/messages/describe-configs.ts';
+import type { MetadataResponse } from '../../../core/protocol/messages/metadata.ts';
+import type { QUEUE_PART_APIS, QueuePartKind } from '../../protocol/messages/describe-queue-parts.ts';
+import type { MissedJobs, PartitionEnd } from '../../protocol/messages/list-jobs.ts';
+import { ShareGroupDescribe } from '../../protocol/messages/share-group-describe.ts';
+import { queueTopicNames } from '../names.ts';
 import { countDeadLetters } from './dead-letters.ts';
 import { PartBatches } from './part-batches.ts';
 import { atLeader, type PartitionRef, partitionsOf } from './partition-reads.ts';

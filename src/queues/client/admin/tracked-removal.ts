@@ -1,12 +1,12 @@
 /** Removes tracked jobs with their dead letters. A job stays whole if it was retried meanwhile, or if its parent needs it. */
 
+import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { FLOW_LIMITS } from '../../protocol/messages/update-jobs.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
+import { FLOW_LIMITS } from '../../protocol/messages/update-jobs.ts';
 import type { JobState } from '../tracking/job-status.ts';
 import { isFinal, type StoredStatus } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
-import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
 import { inSlices } from './pages.ts';
 import { awaitPendingLetters } from './pending-letters.ts';

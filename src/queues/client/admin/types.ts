@@ -1,8 +1,8 @@
 /** The option and result types of queue administration. */
 
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { TopicPartition } from '../../../core/client/topic-partition.ts';
 import type { CallOptions } from '../../../core/client/waiting.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 
 /** The unfinished jobs of a queue or of one of its partitions. */
 export interface JobCounts {

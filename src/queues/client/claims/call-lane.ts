@@ -1,17 +1,17 @@
 /** The ordered calls of one session. It has one batch in flight, and repeats that under the same number. */
 
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import { ClientError } from '../../../core/client/errors.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import { errorFor } from '../../../core/protocol/errors/errors.ts';
+import type { CallFailure, Conflict } from '../../protocol/job-calls.ts';
 import {
   type CallBatch,
   type EncodedCall,
   FAILURE_MARK,
   JOB_CALL_LIMITS,
 } from '../../protocol/messages/job-calls.ts';
-import type { CallFailure, Conflict } from '../../protocol/job-calls.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import { ClientError } from '../../../core/client/errors.ts';
 import type { JobOwner, Outcome } from './job-owner.ts';
 
 const BATCH_BYTES = 2 ** 20;

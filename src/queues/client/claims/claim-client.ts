@@ -3,6 +3,8 @@
  * no second effect. The sessions of one client and queue share requests.
  */
 
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { atMost } from '../../../core/platform/time/retry.ts';
 import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
@@ -18,8 +20,6 @@ import type {
   QueryArgs,
 } from '../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../protocol/job-tracking.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import type { QueueOptions } from '../types.ts';
 import { CallLane, type CallResult, type LaneOptions } from './call-lane.ts';
 import { JobOwner } from './job-owner.ts';

@@ -1,9 +1,15 @@
 /** Reports an attempt at a claimable job to the job's owner. */
 
+import { errorText, errorWithCauses } from '../../../core/client/error-report.ts';
+import {
+  ClientError,
+  isRetriable,
+  isUnrecoverable,
+  UnrecoverableError,
+} from '../../../core/client/errors.ts';
 import { backoffMs } from '../../../core/platform/time/retry.ts';
 import type { ChangeArgs, ClaimableJobView } from '../../protocol/job-calls.ts';
 import { STACKS_HEADER, textBytes } from '../../protocol/job-tracking.ts';
-import { ClientError, isRetriable, isUnrecoverable, UnrecoverableError } from '../../../core/client/errors.ts';
 import type { QueueContext } from '../context.ts';
 import { lenientText } from '../replies.ts';
 import { decodeValue, withValue } from '../tracking/job-content.ts';
@@ -19,7 +25,6 @@ import {
   type Postponement,
   type Reporter,
 } from '../workers/attempt.ts';
-import { errorText, errorWithCauses } from '../../../core/client/error-report.ts';
 import { JobConflictError } from './call-lane.ts';
 import type { ClaimSession } from './claim-client.ts';
 import { childStatusesOf, logLineOf } from './job-feeds.ts';

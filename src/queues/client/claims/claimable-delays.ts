@@ -1,13 +1,13 @@
 /** Shows the delayed jobs and the job schedulers of BullMQ like those of the delay topic. Without `allJobs`, there are none. */
 
-import type { Schedule } from '../../protocol/job-calls.ts';
-import { type JobContent, textBytes } from '../../protocol/job-tracking.ts';
 import { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { mapped, NO_JOBS, type Pages } from '../admin/pages.ts';
-import { StoredJobs } from '../admin/stored-jobs.ts';
 import { ClientError } from '../../../core/client/errors.ts';
 import { throwIfAborted } from '../../../core/client/waiting.ts';
+import type { Schedule } from '../../protocol/job-calls.ts';
+import { type JobContent, textBytes } from '../../protocol/job-tracking.ts';
 import type { DelayedJob, JobSchedule, QueueWriteOptions } from '../adding/add-types.ts';
+import { mapped, NO_JOBS, type Pages } from '../admin/pages.ts';
+import { StoredJobs } from '../admin/stored-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeValue } from '../tracking/job-content.ts';
 import { ClaimClient, type ClaimSession } from './claim-client.ts';

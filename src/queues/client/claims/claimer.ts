@@ -1,14 +1,14 @@
 /** The part of a worker that claims the jobs that BullMQ has added, and keeps their locks. */
 
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import { closedError, isRetriable } from '../../../core/client/errors.ts';
+import { Alarm, ChangeSignal } from '../../../core/client/waiting.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { atMost } from '../../../core/platform/time/retry.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { IDLE_WAIT_MS_MAX, JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import type { ClaimableJobView } from '../../protocol/job-calls.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import { closedError, isRetriable } from '../../../core/client/errors.ts';
+import { IDLE_WAIT_MS_MAX, JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import { idleBackoffFactor } from '../share/crowd.ts';
-import { Alarm, ChangeSignal } from '../../../core/client/waiting.ts';
 import type { JobHandler, WorkerOptions } from '../types.ts';
 import { ClaimClient, type ClaimSession } from './claim-client.ts';
 import { ClaimReporter, type ClaimReporterHost } from './claim-reporter.ts';

@@ -1,14 +1,14 @@
 /** Reads what the owner keeps beside the statuses of jobs: their logs, their links to children, and the queue's events. */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
-import type { ChildState } from '../../protocol/job-calls.ts';
-import { parseJobKey } from '../../protocol/job-tracking.ts';
 import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
 import { ClientError, isRetriable } from '../../../core/client/errors.ts';
 import { check, checkedLater, integer, object, shown } from '../../../core/client/option-rules.ts';
 import { abortable, abortedError } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import type { ChildState } from '../../protocol/job-calls.ts';
+import { parseJobKey } from '../../protocol/job-tracking.ts';
+import { JOB_CALL_LIMITS } from '../../protocol/messages/job-calls.ts';
 import { lookupId } from '../adding/job-options.ts';
 import type { JobEvent, JobEventsOptions } from '../tracking/job-record-types.ts';
 import type { JobState, JobStatus } from '../tracking/job-status.ts';

@@ -1,22 +1,22 @@
 /** The requests to the leader of one status topic, which owns the queue's claimable jobs. */
 
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import { retryUntil } from '../../../core/client/cluster/retry.ts';
+import type { Attempt } from '../../../core/client/cluster/rpc.ts';
+import { isRetriable } from '../../../core/client/errors.ts';
+import { bounded, throwIfAborted } from '../../../core/client/waiting.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import {
   type CallBatch,
   JOB_CALL_LIMITS,
   QueryJobs,
   RunJobCalls,
 } from '../../protocol/messages/job-calls.ts';
-import { statusTopicOf } from '../../protocol/job-tracking.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import type { Cluster } from '../../../core/client/cluster/cluster.ts';
-import { retryUntil } from '../../../core/client/cluster/retry.ts';
-import type { Attempt } from '../../../core/client/cluster/rpc.ts';
-import { isRetriable } from '../../../core/client/errors.ts';
-import { idleBackoffFactor } from '../share/crowd.ts';
-import { bounded, throwIfAborted } from '../../../core/client/waiting.ts';
 import { QueueContext, withRoleAdvice } from '../context.ts';
+import { idleBackoffFactor } from '../share/crowd.ts';
 import { toLeader } from '../tracking/status-topic.ts';
 import { unsupported } from '../unsupported.ts';
 

@@ -1,7 +1,9 @@
 /** The dead letters of one queue, with deserialized values. The work is done in `admin/queues/`. */
 
-import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
 import type { Admin } from '../../../client/admin/admin.ts';
+import type { Deserializer } from '../../../core/client/serde.ts';
+import { bounded, type Caller } from '../../../core/client/waiting.ts';
+import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
 import type {
   DeadLetter,
   DeadLetterPage,
@@ -10,8 +12,6 @@ import type {
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
 } from '../admin/types.ts';
-import type { Deserializer } from '../../../core/client/serde.ts';
-import { bounded, type Caller } from '../../../core/client/waiting.ts';
 import { type Guard, guarded } from '../guard.ts';
 
 /** A dead letter with a deserialized key and value. */

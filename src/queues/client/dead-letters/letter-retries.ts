@@ -3,8 +3,8 @@
  * fence each other. The calls that arrive during one redrive therefore share the next.
  */
 
-import { trackingOf } from '../../protocol/job-tracking.ts';
 import type { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { trackingOf } from '../../protocol/job-tracking.ts';
 import { listDeadLetters, removeDeadLetters } from '../admin/dead-letters.ts';
 import type { DeadLetter } from '../admin/types.ts';
 

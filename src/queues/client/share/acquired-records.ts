@@ -1,8 +1,6 @@
 /** Turns the batches and acquired ranges of a ShareFetch response into deliveries. */
 
 import { asError } from '../../../core/platform/as-error.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -11,6 +9,8 @@ import {
   verifyBatch,
 } from '../../../core/protocol/records/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
 import { Delivery, type HeldPartition } from './delivery.ts';
 
 export type FetchedPartition = ShareFetchResponse['responses'][number]['partitions'][number];

@@ -1,9 +1,9 @@
 /** The acquired records that the application has not taken yet, ordered by priority and then by arrival. */
 
+import { addTo } from '../../../core/client/grouping.ts';
 import { assert } from '../../../core/platform/assert.ts';
 import { keyHashOf } from '../../../core/protocol/keys/key-hash.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import { addTo } from '../../../core/client/grouping.ts';
 import type { Delivery } from './delivery.ts';
 
 /** After this long, a postponed key is left to its leader, and no earlier delivery is still buffered. */

@@ -1,10 +1,13 @@
 /** A record that a share group member has acquired, from the fetch until its outcome is known. */
 
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
 import { ClientError, DeserializationError } from '../../../core/client/errors.ts';
-import type { OpenTransaction, TransactionParticipant } from '../../../core/client/producer/transactional-producer.ts';
+import type {
+  OpenTransaction,
+  TransactionParticipant,
+} from '../../../core/client/producer/transactional-producer.ts';
 import type { Deserializer } from '../../../core/client/serde.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 
 /** A partition that is assigned to the member. */
 export interface SharePartition {

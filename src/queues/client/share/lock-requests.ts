@@ -1,5 +1,6 @@
 /** Builds the partitions of a ShareAcknowledge request from deliveries, and finds their results in the response. */
 
+import { addTo, topicsOf } from '../../../core/client/grouping.ts';
 import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import {
@@ -9,7 +10,6 @@ import {
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
 } from '../../protocol/messages/share-acknowledge.ts';
-import { addTo, topicsOf } from '../../../core/client/grouping.ts';
 import type { Delivery, SharePartition } from './delivery.ts';
 
 /** The deliveries for which a request failed. */

@@ -8,6 +8,11 @@
  * With leases, a fetch can *carry* acceptances. A later response confirms them, so the next job waits for no write.
  */
 
+import type { Time } from '../../../core/client/cluster/rpc.ts';
+import { isRetriable, isTokenUnavailable } from '../../../core/client/errors.ts';
+import { addTo } from '../../../core/client/grouping.ts';
+import type { OpenTransaction } from '../../../core/client/producer/transactional-producer.ts';
+import { Alarm } from '../../../core/client/waiting.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { sleep } from '../../../core/platform/time/retry.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../../core/protocol/errors/errors.ts';
@@ -18,11 +23,6 @@ import {
   type ShareAcknowledgeResponse,
 } from '../../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../../protocol/messages/share-fetch.ts';
-import type { Time } from '../../../core/client/cluster/rpc.ts';
-import { isRetriable, isTokenUnavailable } from '../../../core/client/errors.ts';
-import { addTo } from '../../../core/client/grouping.ts';
-import type { OpenTransaction } from '../../../core/client/producer/transactional-producer.ts';
-import { Alarm } from '../../../core/client/waiting.ts';
 import { type Delivery, type HeldPartition, isSamePartition, type SharePartition } from './delivery.ts';
 import { addFailures, type Failures, NotHeldError, topicsFor } from './lock-requests.ts';
 

@@ -7,12 +7,12 @@
  * all. Records that the application does not take soon are returned, so that an idle member can have them.
  */
 
-import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { warnUnconfirmed } from '../../../core/client/close-limit.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { ClientError, closedError } from '../../../core/client/errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../../../core/client/waiting.ts';
+import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { alignPause, idleBackoffFactor, memberNumbersOf } from './crowd.ts';
 import { isSamePartition, type SharePartition } from './delivery.ts';
 import { DeliveryBuffer } from './delivery-buffer.ts';

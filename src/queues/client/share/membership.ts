@@ -3,6 +3,9 @@
  * revokes nothing and keeps fetching while the coordinator is unavailable.
  */
 
+import { retryDelayMs } from '../../../core/client/cluster/backoff.ts';
+import { mustRejoin } from '../../../core/client/errors.ts';
+import { Alarm } from '../../../core/client/waiting.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import type { RequestOf } from '../../../core/protocol/api.ts';
 import { ERROR_CODE, errorFor } from '../../../core/protocol/errors/errors.ts';
@@ -11,9 +14,6 @@ import {
   type ShareGroupHeartbeatResponse,
 } from '../../protocol/messages/share-group-heartbeat.ts';
 import { workerLimitIn } from '../../protocol/messages/worker-limits.ts';
-import { retryDelayMs } from '../../../core/client/cluster/backoff.ts';
-import { mustRejoin } from '../../../core/client/errors.ts';
-import { Alarm } from '../../../core/client/waiting.ts';
 import { isWorthReporting, type SessionHost } from './session.ts';
 
 const MEMBER_EPOCH = { join: 0, leave: -1 } as const;

@@ -1,9 +1,14 @@
 /** A member's share session on one leader (KIP-932). It has at most one fetch in flight. */
 
+import { retryDelayMs } from '../../../core/client/cluster/backoff.ts';
+import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import { isRetriable, isTokenUnavailable } from '../../../core/client/errors.ts';
+import { addTo, topicsOf } from '../../../core/client/grouping.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import type { Api } from '../../../core/protocol/api.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../../../core/protocol/codecs/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { compressionsIn } from '../../../core/protocol/records/record-batch.ts';
 import {
   SHARE_SESSION_EPOCH,
   ShareAcknowledge,
@@ -16,11 +21,6 @@ import {
   type ShareFetchResponse,
 } from '../../protocol/messages/share-fetch.ts';
 import { workerLimitIn } from '../../protocol/messages/worker-limits.ts';
-import { compressionsIn } from '../../../core/protocol/records/record-batch.ts';
-import { retryDelayMs } from '../../../core/client/cluster/backoff.ts';
-import type { Cluster } from '../../../core/client/cluster/cluster.ts';
-import { isRetriable, isTokenUnavailable } from '../../../core/client/errors.ts';
-import { addTo, topicsOf } from '../../../core/client/grouping.ts';
 import { acquire, type FetchedPartition } from './acquired-records.ts';
 import { type Delivery, isSamePartition, type SharePartition } from './delivery.ts';
 import { batchesOf } from './lock-requests.ts';

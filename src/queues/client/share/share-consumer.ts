@@ -4,7 +4,13 @@ import { type CloseOptions, closeWithin } from '../../../core/client/close-limit
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { ClientError, closedError } from '../../../core/client/errors.ts';
 import { withLimits } from '../../../core/client/limits.ts';
-import { check, checkedLater, deserializer, knownOptions, type Rules } from '../../../core/client/option-rules.ts';
+import {
+  check,
+  checkedLater,
+  deserializer,
+  knownOptions,
+  type Rules,
+} from '../../../core/client/option-rules.ts';
 import { type Abortable, bounded, type CallOptions } from '../../../core/client/waiting.ts';
 import type { SharePoller } from './share-poller.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';

@@ -1,14 +1,14 @@
 /** The implementation of `ShareConsumer`, which is loaded on demand. */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import { errorText } from '../../../core/client/error-report.ts';
 import { ClientError, closedError, isRetriable } from '../../../core/client/errors.ts';
 import { ENLIST, type TransactionParticipant } from '../../../core/client/producer/transactional-producer.ts';
-import { errorText } from '../../../core/client/error-report.ts';
 import { bytes, type Deserializer, forClient, keyForClient } from '../../../core/client/serde.ts';
 import { abortedError, atMostUntil, ChangeSignal } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { Delivery } from './delivery.ts';
 import { ShareMember } from './member.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';

@@ -1,19 +1,19 @@
 /** Turns a tree of jobs into the one command that adds them all, as a flow or to one. */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import {
-  contentBytesOf,
-  FLOW_LIMITS,
-  JOB_COMMAND,
-  type JobCommandInput,
-} from '../../protocol/messages/update-jobs.ts';
-import { childIdOf } from '../../protocol/job-tracking.ts';
 import { ClientError } from '../../../core/client/errors.ts';
 import { held } from '../../../core/client/producer/held-value.ts';
 import { copied, type IdCheck, RecordSerializer } from '../../../core/client/producer/record-serializer.ts';
 import { string } from '../../../core/client/serde.ts';
 import { bounded, throwIfAborted } from '../../../core/client/waiting.ts';
 import type { WriteDeadline } from '../../../core/client/write-deadline.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import { childIdOf } from '../../protocol/job-tracking.ts';
+import {
+  contentBytesOf,
+  FLOW_LIMITS,
+  JOB_COMMAND,
+  type JobCommandInput,
+} from '../../protocol/messages/update-jobs.ts';
 import type { QueueAddOptions } from '../adding/add-types.ts';
 import {
   checkHeaders,

@@ -1,12 +1,12 @@
 /** Reads and replaces the value in the content of a tracked job, which may belong to another queue of its flow. */
 
-import { asError } from '../../../core/platform/as-error.ts';
-import type { JobContent } from '../../protocol/job-tracking.ts';
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import { ClientError } from '../../../core/client/errors.ts';
 import { held } from '../../../core/client/producer/held-value.ts';
 import { copied, type IdCheck, RecordSerializer } from '../../../core/client/producer/record-serializer.ts';
 import { bytes, forClient, json, type Serde } from '../../../core/client/serde.ts';
+import { asError } from '../../../core/platform/as-error.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
+import type { JobContent } from '../../protocol/job-tracking.ts';
 import type { QueueContext } from '../context.ts';
 
 /** Marks a job whose value another queue's own serde has written. The queue that tracks the job sees it as bytes. */

@@ -1,8 +1,8 @@
 /** What the CLI and the console show of a job beyond its status. */
 
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { JOB_NAME_HEADER, STACKS_HEADER } from '../../protocol/job-tracking.ts';
 import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
+import { JOB_NAME_HEADER, STACKS_HEADER } from '../../protocol/job-tracking.ts';
 import type { JobStatus } from './job-status.ts';
 
 const textOf = (headers: readonly RecordHeader[], name: string): string | undefined => {

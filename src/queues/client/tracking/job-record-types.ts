@@ -1,7 +1,7 @@
 /** The public types for reading, listing, changing and cleaning tracked jobs. */
 
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { CallOptions } from '../../../core/client/waiting.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
 import type { JobOptions } from '../adding/add-types.ts';
 import type { JobPriority } from '../types.ts';
 import type { FlowOptions } from './flow-types.ts';

@@ -1,25 +1,18 @@
 /** Reads, lists, changes and cleans the records of a queue's tracked jobs, and with `allJobs` its plain ones. */
 
+import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../../../core/client/admin/calls.ts';
+import { ClientError } from '../../../core/client/errors.ts';
+import { check, integer, object, ofType, oneOf } from '../../../core/client/option-rules.ts';
+import { held } from '../../../core/client/producer/held-value.ts';
+import { CALL_RULES } from '../../../core/client/waiting.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import { editionAdvice } from '../../../core/platform/editions.ts';
 import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
 import { atMost, sleep } from '../../../core/platform/time/retry.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { JOB_NAME_HEADER, type JobContent } from '../../protocol/job-tracking.ts';
 import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
 import { JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import { JOB_NAME_HEADER, type JobContent } from '../../protocol/job-tracking.ts';
-import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../../../core/client/admin/calls.ts';
-import { removeDeadLetters } from '../admin/dead-letters.ts';
-import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/job-control.ts';
-import { joined, mapped, NO_JOBS } from '../admin/pages.ts';
-import { awaitPendingLetters } from '../admin/pending-letters.ts';
-import { isDenied, type PlainJob, PlainJobs } from '../admin/plain-jobs.ts';
-import { promoteDelayed } from '../admin/promote.ts';
-import { TrackedRemoval } from '../admin/tracked-removal.ts';
-import { ClientError } from '../../../core/client/errors.ts';
-import { check, integer, object, ofType, oneOf } from '../../../core/client/option-rules.ts';
-import { held } from '../../../core/client/producer/held-value.ts';
-import { CALL_RULES } from '../../../core/client/waiting.ts';
 import {
   checkOptions,
   invalidJob,
@@ -28,6 +21,13 @@ import {
   placeOf,
   timingOf,
 } from '../adding/job-options.ts';
+import { removeDeadLetters } from '../admin/dead-letters.ts';
+import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/job-control.ts';
+import { joined, mapped, NO_JOBS } from '../admin/pages.ts';
+import { awaitPendingLetters } from '../admin/pending-letters.ts';
+import { isDenied, type PlainJob, PlainJobs } from '../admin/plain-jobs.ts';
+import { promoteDelayed } from '../admin/promote.ts';
+import { TrackedRemoval } from '../admin/tracked-removal.ts';
 import type { QueueContext } from '../context.ts';
 import { LetterRetries } from '../dead-letters/letter-retries.ts';
 import { PRIORITIES, queueTopicNames } from '../names.ts';

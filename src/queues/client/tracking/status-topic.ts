@@ -1,32 +1,34 @@
 /** Sends commands to the leader of a status topic, and reads the statuses that it stores. */
 
+import { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import type { Attempt } from '../../../core/client/cluster/rpc.ts';
+import { hasLongInteger, parseExact } from '../../../core/client/exact-json.ts';
+import type { JsonContext } from '../../../core/client/json-options.ts';
+import type { IdCheck } from '../../../core/client/producer/record-serializer.ts';
+import { abortedError } from '../../../core/client/waiting.ts';
+import type { WriteDeadline } from '../../../core/client/write-deadline.ts';
 import { warnOfDefault } from '../../../core/platform/editions.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
 import { uuidFrom, ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../../core/protocol/keys/key-lookup.ts';
 import {
-  CLAIMABLE_TOKEN_PREFIX,
-  FAILURE_MARK,
-  JOB_CALL_LIMITS,
-  QueryJobs,
-  RunJobCalls,
-} from '../../protocol/messages/job-calls.ts';
-import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
+  type FoundRecord,
+  findLast,
+  findNewest,
+  type KeyLookup,
+} from '../../../core/protocol/keys/key-lookup.ts';
 import { LookupKeys } from '../../../core/protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../../core/protocol/messages/metadata.ts';
 import {
-  contentBytesOf,
-  JOB_COMMAND,
-  JOB_COMMANDS_MAX,
-  JOBS_CLEANED_MAX,
-  type JobCommandInput,
-  type JobResult,
-  ONE_JOB,
-  UpdateJobs,
-} from '../../protocol/messages/update-jobs.ts';
+  BATCH_KEYS_MAX,
+  haveLeft,
+  LookupBatches,
+  type LookupCall,
+} from '../../../live/client/lookup-batches.ts';
 import type {
   CallFailure,
   ChangeArgs,
@@ -45,16 +47,24 @@ import {
   statusTopicOf,
   textBytes,
 } from '../../protocol/job-tracking.ts';
-import { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import type { Cluster } from '../../../core/client/cluster/cluster.ts';
-import type { Attempt } from '../../../core/client/cluster/rpc.ts';
-import { hasLongInteger, parseExact } from '../../../core/client/exact-json.ts';
-import type { JsonContext } from '../../../core/client/json-options.ts';
-import { BATCH_KEYS_MAX, haveLeft, LookupBatches, type LookupCall } from '../../../live/client/lookup-batches.ts';
-import type { IdCheck } from '../../../core/client/producer/record-serializer.ts';
-import { abortedError } from '../../../core/client/waiting.ts';
-import type { WriteDeadline } from '../../../core/client/write-deadline.ts';
+import {
+  CLAIMABLE_TOKEN_PREFIX,
+  FAILURE_MARK,
+  JOB_CALL_LIMITS,
+  QueryJobs,
+  RunJobCalls,
+} from '../../protocol/messages/job-calls.ts';
+import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
+import {
+  contentBytesOf,
+  JOB_COMMAND,
+  JOB_COMMANDS_MAX,
+  JOBS_CLEANED_MAX,
+  type JobCommandInput,
+  type JobResult,
+  ONE_JOB,
+  UpdateJobs,
+} from '../../protocol/messages/update-jobs.ts';
 import { unsupported } from '../unsupported.ts';
 import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';

@@ -1,8 +1,8 @@
 /** Tracked jobs bypass the producer, so this gives them the `send` span and the trace context that it would. */
 
+import type { ClientRuntime } from '../../../core/client/cluster/rpc.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import type { JobCommandInput } from '../../protocol/messages/update-jobs.ts';
-import type { ClientRuntime } from '../../../core/client/cluster/rpc.ts';
 
 const NO_DELIVERY = { delivered() {}, failed() {} };
 

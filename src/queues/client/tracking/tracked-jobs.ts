@@ -1,5 +1,13 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
+import { AdminCalls } from '../../../core/client/admin/calls.ts';
+import { TOPIC_RESOURCE } from '../../../core/client/admin/configs.ts';
+import { check, isUnknownTopic, only } from '../../../core/client/admin/retry.ts';
+import { errorText } from '../../../core/client/error-report.ts';
+import { ClientError, closedError } from '../../../core/client/errors.ts';
+import { bytes } from '../../../core/client/serde.ts';
+import { type Abortable, abortable, abortedError, onAbort } from '../../../core/client/waiting.ts';
+import type { WriteDeadline } from '../../../core/client/write-deadline.ts';
 import { jsonSafe } from '../../../core/platform/text/json-safe.ts';
 import { backoffMs, sleep } from '../../../core/platform/time/retry.ts';
 import { fromBase64, toBase64 } from '../../../core/protocol/access/scram.ts';
@@ -8,24 +16,17 @@ import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { IncrementalAlterConfigs } from '../../../core/protocol/messages/incremental-alter-configs.ts';
+import type { SubscribeOptions } from '../../../live/client/options.ts';
+import type { Subscription } from '../../../live/client/subscription.ts';
+import type { NewJob } from '../../protocol/job-calls.ts';
+import { isReceiptKey } from '../../protocol/job-receipts.ts';
+import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/job-tracking.ts';
 import {
   JOB_COMMAND,
   JOB_RESULT_BYTES_MAX,
   JOB_VERDICT,
   type JobCommandInput,
 } from '../../protocol/messages/update-jobs.ts';
-import type { NewJob } from '../../protocol/job-calls.ts';
-import { isReceiptKey } from '../../protocol/job-receipts.ts';
-import { ASIDE_KEY_PREFIX, commandRecord, textBytes } from '../../protocol/job-tracking.ts';
-import { AdminCalls } from '../../../core/client/admin/calls.ts';
-import { TOPIC_RESOURCE } from '../../../core/client/admin/configs.ts';
-import { check, isUnknownTopic, only } from '../../../core/client/admin/retry.ts';
-import { ClientError, closedError } from '../../../core/client/errors.ts';
-import type { SubscribeOptions } from '../../../live/client/options.ts';
-import type { Subscription } from '../../../live/client/subscription.ts';
-import { bytes } from '../../../core/client/serde.ts';
-import { type Abortable, abortable, abortedError, onAbort } from '../../../core/client/waiting.ts';
-import type { WriteDeadline } from '../../../core/client/write-deadline.ts';
 import type { QueueAddOptions, QueueWriteOptions } from '../adding/add-types.ts';
 import { lookupId } from '../adding/job-options.ts';
 import { ClaimClient, type ClaimSession } from '../claims/claim-client.ts';
@@ -33,7 +34,6 @@ import { followEvents, readLog } from '../claims/job-feeds.ts';
 import { QueueContext } from '../context.ts';
 import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from '../names.ts';
 import { unsupported } from '../unsupported.ts';
-import { errorText } from '../../../core/client/error-report.ts';
 import type { JobEvent, JobEventsOptions } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
 import {

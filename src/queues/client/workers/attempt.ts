@@ -3,16 +3,23 @@
  * `Reporter` stores what the attempt does: `delivery-reporter.ts` for a record, `claims/claim-reporter.ts` for a claim.
  */
 
-import type { Isolate, Timer } from '../../../core/platform/ports.ts';
-import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
-import { JOB_PROGRESS_BYTES_MAX } from '../../protocol/messages/update-jobs.ts';
 import type { Time } from '../../../core/client/cluster/rpc.ts';
 import type { Emitter } from '../../../core/client/emitter.ts';
+import { errorText } from '../../../core/client/error-report.ts';
 import { ClientError } from '../../../core/client/errors.ts';
 import { type OnLoss, stringifyExact } from '../../../core/client/exact-json.ts';
 import { shown } from '../../../core/client/option-rules.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../../core/client/tracing.ts';
-import { type Abortable, abortable, bounded, type CallOptions, throwIfAborted } from '../../../core/client/waiting.ts';
+import {
+  type Abortable,
+  abortable,
+  bounded,
+  type CallOptions,
+  throwIfAborted,
+} from '../../../core/client/waiting.ts';
+import type { Isolate, Timer } from '../../../core/platform/ports.ts';
+import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
+import { JOB_PROGRESS_BYTES_MAX } from '../../protocol/messages/update-jobs.ts';
 import { checkValue } from '../adding/job-options.ts';
 import { checkOptions } from '../options.ts';
 import type { JobStatus } from '../tracking/job-status.ts';
@@ -24,7 +31,6 @@ import type {
   WorkerEvents,
   WorkerJobContext,
 } from '../types.ts';
-import { errorText } from '../../../core/client/error-report.ts';
 
 export interface AttemptHost<V, R> {
   readonly time: Time;

@@ -1,23 +1,24 @@
 /** Reports an attempt at a record: to the owner of a tracked job or the caller of a request, and then to its partition. */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { keyHashOf } from '../../../core/protocol/keys/key-hash.ts';
-import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
-import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
-import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
-import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
+import { errorWithCauses, errorWithStack } from '../../../core/client/error-report.ts';
 import { ClientError, isUnrecoverable } from '../../../core/client/errors.ts';
 import {
   ENLIST,
   type Transaction,
   type TransactionParticipant,
 } from '../../../core/client/producer/transactional-producer.ts';
-import type { Delivery } from '../share/delivery.ts';
 import type { ProcessSpan } from '../../../core/client/tracing.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { keyHashOf } from '../../../core/protocol/keys/key-hash.ts';
+import type { RecordHeader } from '../../../core/protocol/records/record-batch-builder.ts';
+import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { JOB_NAME_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import { logLineOf } from '../claims/job-feeds.ts';
 import { PRIORITIES } from '../names.ts';
 import { headerText, lenientText, type Reply } from '../replies.ts';
+import type { Delivery } from '../share/delivery.ts';
 import type { JobStatus } from '../tracking/job-status.ts';
 import type { Job, JobHandler, JobPriority } from '../types.ts';
 import { unsupported } from '../unsupported.ts';
@@ -30,7 +31,6 @@ import {
   type Postponement,
   type Reporter,
 } from './attempt.ts';
-import { errorWithCauses, errorWithStack } from '../../../core/client/error-report.ts';
 import type { TrackedRun, Verdict } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
 

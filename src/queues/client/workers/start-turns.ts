@@ -3,8 +3,8 @@
  * requests, so a thousand simultaneous starts would time out on a node that is merely slow.
  */
 
-import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 
 /** A start has up to two requests in flight, which leaves half of a connection's 64 for heartbeats and jobs. */
 const STARTS_MAX = 16;

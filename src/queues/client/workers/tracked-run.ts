@@ -1,10 +1,17 @@
 /** What a worker exchanges with the owner of a tracked job during one attempt. */
 
+import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
+import type { Time } from '../../../core/client/cluster/rpc.ts';
+import { errorText, errorWithCauses, errorWithStack } from '../../../core/client/error-report.ts';
+import { ClientError, isRetriable } from '../../../core/client/errors.ts';
+import { type IdCheck, idCheckOf } from '../../../core/client/producer/record-serializer.ts';
 import { asError } from '../../../core/platform/as-error.ts';
 import type { Timer } from '../../../core/platform/ports.ts';
 import { sleep } from '../../../core/platform/time/retry.ts';
 import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { TRACKING_HEADER, type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import {
   JOB_COMMAND,
@@ -12,28 +19,16 @@ import {
   type JobCommandInput,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
-import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import {
-  TRACKING_HEADER,
-  type Tracking,
-  trackingOf,
-  trackingText,
-} from '../../protocol/job-tracking.ts';
-import { isUnknownTopic } from '../../../core/client/admin/retry.ts';
-import type { Time } from '../../../core/client/cluster/rpc.ts';
-import { ClientError, isRetriable } from '../../../core/client/errors.ts';
-import { type IdCheck, idCheckOf } from '../../../core/client/producer/record-serializer.ts';
-import type { Delivery } from '../share/delivery.ts';
 import { withoutTracking } from '../adding/job-options.ts';
 import { JobConflictError } from '../claims/call-lane.ts';
 import type { QueueContext } from '../context.ts';
 import { headerText } from '../replies.ts';
+import type { Delivery } from '../share/delivery.ts';
 import { withValue } from '../tracking/job-content.ts';
 import type { JobStatus } from '../tracking/job-status.ts';
 import type { CheckedCommand, StatusTopic } from '../tracking/status-topic.ts';
 import type { TrackedJobs } from '../tracking/tracked-jobs.ts';
 import { unsupported } from '../unsupported.ts';
-import { errorText, errorWithCauses, errorWithStack } from '../../../core/client/error-report.ts';
 
 /** The lease is renewed at this interval, so a running job learns of its cancellation within that time. */
 const RENEWAL_MS = 500;

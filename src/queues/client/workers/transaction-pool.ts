@@ -1,9 +1,12 @@
 /** The transactional producers of a worker. A producer runs one transaction at a time, but jobs run concurrently. */
 
-import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { closedError } from '../../../core/client/errors.ts';
-import { type Transaction, TransactionalProducer } from '../../../core/client/producer/transactional-producer.ts';
+import {
+  type Transaction,
+  TransactionalProducer,
+} from '../../../core/client/producer/transactional-producer.ts';
+import { uuidFrom } from '../../../core/protocol/bytes/uuid.ts';
 
 /** Every transactional id takes space in the cluster's metadata until it expires. */
 const PRODUCERS_MAX = 16;

@@ -1,11 +1,11 @@
 /** The public face of a worker. `job-runner.ts` implements it. */
 
-import { asError } from '../../../core/platform/as-error.ts';
 import { closeWithin } from '../../../core/client/close-limit.ts';
 import type { Cluster } from '../../../core/client/cluster/cluster.ts';
 import { Emitter } from '../../../core/client/emitter.ts';
 import { closedError } from '../../../core/client/errors.ts';
 import { bounded, type CallOptions } from '../../../core/client/waiting.ts';
+import { asError } from '../../../core/platform/as-error.ts';
 import type { QueueEngine } from '../engine.ts';
 import { checkConcurrency, checkOptions } from '../options.ts';
 import type { JobHandler, WorkerCloseOptions, WorkerEvents, WorkerOptions } from '../types.ts';

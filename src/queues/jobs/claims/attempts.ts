@@ -1,11 +1,6 @@
 /** The attempts at claimable jobs: a worker claims a job with a lock, and only the holder of that lock ends the attempt. */
 
-import type {
-  ChangeArgs,
-  Claimed,
-  ClaimRequest,
-  JobChangeResults,
-} from '../../protocol/job-calls.ts';
+import type { ChangeArgs, Claimed, ClaimRequest, JobChangeResults } from '../../protocol/job-calls.ts';
 import { endDeduplication } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
 import type { ClaimableJob, Content } from './claimable-job.ts';

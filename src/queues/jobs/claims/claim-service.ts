@@ -6,13 +6,13 @@
 import type { Clock } from '../../../core/platform/ports.ts';
 import type { Deadline, Deadlines } from '../../../core/platform/time/deadlines.ts';
 import type { ResponseOf } from '../../../core/protocol/api.ts';
+import type { JobQueryResults, QueryArgs } from '../../protocol/job-calls.ts';
 import {
   type CallBatch,
   type EncodedCall,
   IDLE_WAIT_MS_MAX,
   type RunJobCalls,
 } from '../../protocol/messages/job-calls.ts';
-import type { JobQueryResults, QueryArgs } from '../../protocol/job-calls.ts';
 import { loadCron } from '../../scheduler/cron.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import type { JobHost } from '../host.ts';

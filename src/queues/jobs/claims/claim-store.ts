@@ -9,7 +9,7 @@ import { assert } from '../../../core/platform/assert.ts';
 import { registerTwin } from '../../../core/platform/process/twin-classes.ts';
 import { utf8Bytes } from '../../../core/protocol/bytes/utf8.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
 import {
   type ChildState,
   CLAIMABLE_STATES,
@@ -25,14 +25,14 @@ import {
   schedule,
 } from '../../protocol/job-calls.ts';
 import { CONTENT_KEY_PREFIX, jobKeyOf, textBytes } from '../../protocol/job-tracking.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
+import type { RecordContent } from '../../scheduler/routing.ts';
+import type { OutcomesPerMinute } from '../../share/outcome-rates.ts';
 import { END } from '../../trees/keys.ts';
 import { packRow, unpackRow } from '../../trees/row-codec.ts';
 import { Scan } from '../../trees/scan.ts';
 import type { Tree } from '../../trees/tree.ts';
 import type { Trees } from '../../trees/tree-store.ts';
-import type { RecordContent } from '../../scheduler/routing.ts';
-import type { OutcomesPerMinute } from '../../share/outcome-rates.ts';
 import { pooledBytes } from '../job-format.ts';
 import type { CascadeRules } from '../job-machine.ts';
 import { CLAIMABLE_ROWS, type ClaimableRows, tokenKey } from '../store/claimable-rows.ts';

@@ -5,7 +5,6 @@
 
 import * as z from 'zod';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../protocol/messages/job-calls.ts';
 import {
   type CallFailure,
   type Claimed,
@@ -14,6 +13,7 @@ import {
   type JobChange,
   type QueryArgs,
 } from '../../protocol/job-calls.ts';
+import { type CallBatch, type EncodedCall, FAILURE_MARK } from '../../protocol/messages/job-calls.ts';
 import { END } from '../../trees/keys.ts';
 import { StoreClosedError } from '../../trees/page-file.ts';
 import type { Trees } from '../../trees/tree-store.ts';

@@ -1,7 +1,7 @@
 /** A claimable job as its owner holds it, and its two records. They have the form of any tracked job's records. */
 
 import * as z from 'zod';
-import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
+import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
 import {
   CLAIMABLE_STATES,
   type ClaimableJobView,
@@ -16,7 +16,7 @@ import {
   tick,
 } from '../../protocol/job-calls.ts';
 import { CONTENT_KEY_PREFIX, contentHeaders, contentIn } from '../../protocol/job-tracking.ts';
-import type { RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
 import type { RecordContent } from '../../scheduler/routing.ts';
 import { memberText, parseJson, pooledBytes } from '../job-format.ts';
 import type { Row } from '../store/rows.ts';

@@ -3,13 +3,7 @@
  * and after it, so a large removal does not hold up the rest of its queue.
  */
 
-import type {
-  ChangeArgs,
-  JobChange,
-  JobQuery,
-  NewJob,
-  QueryArgs,
-} from '../../protocol/job-calls.ts';
+import type { ChangeArgs, JobChange, JobQuery, NewJob, QueryArgs } from '../../protocol/job-calls.ts';
 import { jobKeyOf } from '../../protocol/job-tracking.ts';
 import type { ClaimStore } from './claim-store.ts';
 import type { ClaimableJob } from './claimable-job.ts';

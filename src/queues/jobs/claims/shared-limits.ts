@@ -4,6 +4,10 @@
  */
 
 import type { ShareGroupConfig } from '../../../core/cluster/metadata/group-config.ts';
+import type { Deadlines } from '../../../core/platform/time/deadlines.ts';
+import { atMost } from '../../../core/platform/time/retry.ts';
+import { ERROR_CODE } from '../../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { isQueue } from '../../metadata/queue-topics.ts';
 import {
   areSameLimits,
@@ -17,14 +21,10 @@ import {
 import { slotsOf } from '../../metadata/sections/share-state.ts';
 import { configuredShareOf, withOwnerLimits } from '../../metadata/share-config.ts';
 import { type OwnerStateWrite, Permits } from '../../metadata/share-grants.ts';
-import type { Deadlines } from '../../../core/platform/time/deadlines.ts';
-import { atMost } from '../../../core/platform/time/retry.ts';
-import { ERROR_CODE } from '../../../core/protocol/errors/errors.ts';
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import type { CallBatch } from '../../protocol/messages/job-calls.ts';
-import type { OwnerWrite } from '../../protocol/messages/write-share-state.ts';
 import type { Claimed, JobRateLimit } from '../../protocol/job-calls.ts';
 import { statusTopicOf } from '../../protocol/job-tracking.ts';
+import type { CallBatch } from '../../protocol/messages/job-calls.ts';
+import type { OwnerWrite } from '../../protocol/messages/write-share-state.ts';
 import type { JobHost } from '../host.ts';
 import type { ClaimStore, OtherJobs } from './claim-store.ts';
 import { INT32_MAX, ownerLimitsOf, ownThrottledMs, SHARED_MS_MAX, THROTTLED } from './limits.ts';

@@ -1,6 +1,7 @@
 /** Lets the commands and lists of tracked jobs reach claimable ones, which share their topic and their ids. */
 
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { CLAIMABLE_STATES, type ClaimableState, newJob } from '../../protocol/job-calls.ts';
 import { CLAIMABLE_TOKEN_PREFIX } from '../../protocol/messages/job-calls.ts';
 import {
   HELD_JOBS,
@@ -9,7 +10,6 @@ import {
   type JobCommand,
   type JobResult,
 } from '../../protocol/messages/update-jobs.ts';
-import { CLAIMABLE_STATES, type ClaimableState, newJob } from '../../protocol/job-calls.ts';
 import { isAdding, mayReopen } from '../command-checks.ts';
 import { parseJson } from '../job-format.ts';
 import type { JobTable } from '../job-table.ts';

@@ -1,16 +1,20 @@
 /** All that one status topic holds, in one set of trees: the jobs of both kinds, and the commands of transactions. */
 
 import type { TopicImage } from '../../../core/cluster/metadata/image.ts';
-import { configuredShareOf, shareConfigOf } from '../../metadata/share-config.ts';
 import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
 import { ERROR_CODE, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import type { JobCommand, JobResult } from '../../protocol/messages/update-jobs.ts';
-import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../protocol/job-tracking.ts';
 import { ATTRIBUTE, RecordBatchError, readBatchHeader } from '../../../core/protocol/records/record-batch.ts';
-import { BatchLimitError, decodeRecords, type RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import {
+  BatchLimitError,
+  decodeRecords,
+  type RecordData,
+} from '../../../core/protocol/records/record-decoder.ts';
 import { readMarker } from '../../../core/protocol/records/transaction-marker.ts';
+import { configuredShareOf, shareConfigOf } from '../../metadata/share-config.ts';
+import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../protocol/job-tracking.ts';
+import type { JobCommand, JobResult } from '../../protocol/messages/update-jobs.ts';
 import type { Trees } from '../../trees/tree-store.ts';
 import type { ClaimRules } from '../claims/claim-store.ts';
 import { ClaimTable } from '../claims/claim-table.ts';

@@ -13,9 +13,9 @@ import { atMost } from '../../../core/platform/time/retry.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import type { Partition } from '../../../core/storage/replication/partition.ts';
 import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
+import { LogFollower, nextTurn } from '../../scheduler/log-follower.ts';
 import { StoreClosedError } from '../../trees/page-file.ts';
 import { TreeStore } from '../../trees/tree-store.ts';
-import { LogFollower, nextTurn } from '../../scheduler/log-follower.ts';
 import type { JobHost } from '../host.ts';
 import { JOB_METRICS } from '../metrics.ts';
 import {

@@ -1,15 +1,12 @@
 /** The postponements and rate limit intervals of the keys of share groups, so that they survive a failover. */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import {
-  keyUsageChanges,
-  type WriteShareStateRequest,
-} from '../../protocol/messages/write-share-state.ts';
-import { string, struct } from '../../../core/protocol/schema.ts';
 import { inStableOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { section } from '../../../core/cluster/metadata/section.ts';
 import { groups } from '../../../core/cluster/metadata/sections/groups.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { string, struct } from '../../../core/protocol/schema.ts';
+import { keyUsageChanges, type WriteShareStateRequest } from '../../protocol/messages/write-share-state.ts';
 
 const records = {
   ShareKeyUsage: {

@@ -3,13 +3,13 @@
  * publishes the limits that BullMQ has set, and takes slots and permits like a share partition.
  */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { ownerState } from '../../protocol/messages/write-share-state.ts';
-import { bool, int32, int64, struct } from '../../../core/protocol/schema.ts';
 import { inStableOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, section } from '../../../core/cluster/metadata/section.ts';
 import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { bool, int32, int64, struct } from '../../../core/protocol/schema.ts';
+import { ownerState } from '../../protocol/messages/write-share-state.ts';
 
 /** For each side, the job time until which it counts as waiting, or 0. */
 const turns = struct({ owner: int64(), partitions: int64(), isOwnerNext: bool() });

@@ -4,11 +4,11 @@
  * lost primary has used are unknown, so one floor applies to all.
  */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { int64, string, struct } from '../../../core/protocol/schema.ts';
 import { inOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, section } from '../../../core/cluster/metadata/section.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { int64, string, struct } from '../../../core/protocol/schema.ts';
 
 const records = {
   /** Sets the first offset of the next job topic of this name. With 0, the name is forgotten. */

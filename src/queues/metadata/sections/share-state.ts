@@ -3,16 +3,16 @@
  * group coordinator creates and resets the state, and partition leaders change it with WriteShareState.
  */
 
-import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { offsetRange, shareRange } from '../../protocol/messages/write-share-state.ts';
-import { array, bool, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { RECORD_LOCKS_MIN, type ShareGroupConfig } from '../../../core/cluster/metadata/group-config.ts';
 import { inOrder, inStableOrder } from '../../../core/cluster/metadata/in-order.ts';
 import { type PersistentMap, persistentMap } from '../../../core/cluster/metadata/persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../../../core/cluster/metadata/section.ts';
-import { advance, finishedRange, type OffsetRange, within } from '../share-ranges.ts';
 import { groups } from '../../../core/cluster/metadata/sections/groups.ts';
 import { topics } from '../../../core/cluster/metadata/sections/topics.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
+import { array, bool, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import { offsetRange, shareRange } from '../../protocol/messages/write-share-state.ts';
+import { advance, finishedRange, type OffsetRange, within } from '../share-ranges.ts';
 
 const since = FEATURE_LEVEL.shareGroups;
 

@@ -1,6 +1,6 @@
 import { type Api, api } from '../../../core/protocol/api.ts';
-import { array, int16, string, struct } from '../../../core/protocol/schema.ts';
 import { CountRecords } from '../../../core/protocol/messages/count-records.ts';
+import { array, int16, string, struct } from '../../../core/protocol/schema.ts';
 import { DescribeDelayTopic } from './describe-delay-topic.ts';
 import { DescribeSharePartition } from './describe-share-partition.ts';
 import { DescribeJobs } from './list-jobs.ts';

@@ -1,7 +1,18 @@
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, type Infer, int8, int16, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { currentLeader, NO_LEADER, nodeEndpoints } from '../../../core/protocol/messages/leader-hints.ts';
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 
 const LEASES = FEATURE_LEVEL.jobLeases;
 

@@ -1,7 +1,18 @@
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, int8, int16, int32, int64, records, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { currentLeader, NO_LEADER, nodeEndpoints } from '../../../core/protocol/messages/leader-hints.ts';
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 import { acknowledgementBatches, leaseNotices } from './share-acknowledge.ts';
 
 const IGNORABLE = [FEATURE_LEVEL.jobLeases, { ignorable: true }] as const;

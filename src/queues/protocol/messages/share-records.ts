@@ -2,7 +2,17 @@
 
 import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, type Infer, int8, int16, int32, int64, string, struct } from '../../../core/protocol/schema.ts';
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+} from '../../../core/protocol/schema.ts';
 import { offsetRange } from './write-share-state.ts';
 
 /** The states of an unfinished record, as `DescribeSharePartition` counts them. */

@@ -2,7 +2,17 @@ import { NODES_ONLY } from '../../../core/protocol/access/access.ts';
 import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { api } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
-import { array, bool, int8, int16, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+  uuid,
+} from '../../../core/protocol/schema.ts';
 
 const LEASES = FEATURE_LEVEL.jobLeases;
 

@@ -2,16 +2,16 @@
 
 import type { Fairness } from '../../../core/cluster/metadata/group-config.ts';
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
-import { BLOCK_OFFSETS, blockOf } from '../../metadata/packed-ranges.ts';
-import { followersOf } from '../../metadata/priority-leaders.ts';
 import { freezeOf } from '../../../core/cluster/metadata/sections/freezes.ts';
-import type { KeyUsageChanges } from '../../metadata/sections/key-usage.ts';
-import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
-import { overlapping } from '../../metadata/share-ranges.ts';
 import { type Isolation, isolateQuietly } from '../../../core/platform/isolation.ts';
 import type { Clock, Meter, Timers } from '../../../core/platform/ports.ts';
 import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { BLOCK_OFFSETS, blockOf } from '../../metadata/packed-ranges.ts';
+import { followersOf } from '../../metadata/priority-leaders.ts';
+import type { KeyUsageChanges } from '../../metadata/sections/key-usage.ts';
+import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
+import { overlapping } from '../../metadata/share-ranges.ts';
 import { type BatchCache, ResponseBatches, readableEndOf } from '../batch-cache.ts';
 import { SHARE_METRICS } from '../metrics.ts';
 import { byOffset, NO_KEY, type Range, sizeOf, UNSCANNED } from '../range-list.ts';

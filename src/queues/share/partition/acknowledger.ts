@@ -1,7 +1,7 @@
 /** Applies the acknowledgements and lease reports of members to a share partition. */
 
-import { overlapping } from '../../metadata/share-ranges.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { overlapping } from '../../metadata/share-ranges.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from '../acknowledgements.ts';
 import type { TransactionProducer } from '../move-source.ts';

@@ -1,10 +1,10 @@
 /** Changes records that no member holds, on behalf of an operator or the owner of a tracked job. */
 
-import { type OffsetRange, within } from '../../metadata/share-ranges.ts';
 import { isolate } from '../../../core/platform/isolation.ts';
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
-import type { FailedTicket } from '../../protocol/messages/share-records.ts';
+import { type OffsetRange, within } from '../../metadata/share-ranges.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
+import type { FailedTicket } from '../../protocol/messages/share-records.ts';
 import { readableEndOf } from '../batch-cache.ts';
 import { readOriginals } from '../moved-records.ts';
 import type { PartitionContext, ShareHost } from './context.ts';

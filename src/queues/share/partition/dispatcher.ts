@@ -1,8 +1,8 @@
 /** Selects the records of a share partition for a fetch, within all limits, and locks them. */
 
 import { freezeOf } from '../../../core/cluster/metadata/sections/freezes.ts';
-import { recordLocksOf } from '../../metadata/sections/share-state.ts';
 import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
+import { recordLocksOf } from '../../metadata/sections/share-state.ts';
 import { ResponseBatches } from '../batch-cache.ts';
 import { TurnWait } from '../last-attempts.ts';
 import { SHARE_METRICS } from '../metrics.ts';

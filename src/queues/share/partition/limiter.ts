@@ -1,9 +1,9 @@
 /** Applies a group's concurrency limit and its queue's throttle to one partition. It is the shell around `Slots`. */
 
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
+import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
 import { type QueueLimiterImage, stoppedMsOf } from '../../metadata/sections/queue-limiters.ts';
 import { sharePartitionOf, slotsOf } from '../../metadata/sections/share-state.ts';
-import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
 import { Slots } from '../slots.ts';
 import type { PartitionContext, ShareHost } from './context.ts';
 

@@ -1,14 +1,11 @@
 /** Writes a share partition's window, slots and key usage to the metadata log, and follows the outcomes of its transactions. */
 
 import type { MetadataImage } from '../../../core/cluster/metadata/image.ts';
-import {
-  type SharePartitionImage,
-  sharePartitionOf,
-} from '../../metadata/sections/share-state.ts';
-import { type OffsetRange, overlapping } from '../../metadata/share-ranges.ts';
 import { isolateQuietly } from '../../../core/platform/isolation.ts';
 import { ERROR_CODE, errorDefinition } from '../../../core/protocol/errors/errors.ts';
 import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
+import { type SharePartitionImage, sharePartitionOf } from '../../metadata/sections/share-state.ts';
+import { type OffsetRange, overlapping } from '../../metadata/share-ranges.ts';
 import type { TransactionProducer } from '../move-source.ts';
 import { PendingWrites, type TransactionalRecords } from '../pending-writes.ts';
 import { type Range, sizeOf } from '../range-list.ts';

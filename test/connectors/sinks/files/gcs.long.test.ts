@@ -1,10 +1,10 @@
 /** The GCS sink against an emulator of other authors. `exactly-once.long.test.ts` adds crashes. */
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { gcs } from '../../../../src/connectors/sinks/files/gcs.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import type { SinkRecord } from '../../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { Gcs, hasGcs } from '../../../counterparts/gcs.ts';
 import { sinkRecord } from '../records.ts';
 import { type Config, Group, recordsOf } from './support.ts';

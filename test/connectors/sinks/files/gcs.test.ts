@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { gcs } from '../../../../src/connectors/sinks/files/gcs.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { sinkRecord } from '../records.ts';
 import { GcsServer } from './gcs-server.ts';
 import { type Config, Group, recordsOf } from './support.ts';

@@ -1,9 +1,9 @@
 import { parquetMetadata, parquetReadObjects, parquetSchema } from 'hyparquet';
 import { compressors } from 'hyparquet-compressors';
 import { beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { Decoder, READERS } from '../../../../src/connectors/sinks/decoding.ts';
 import type { SinkRecord } from '../../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { setCodecLoader } from '../../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../../src/core/protocol/codecs/native.ts';
 import { protobufCodec } from '../../../../src/schemas/serdes/protobuf/codec.ts';

@@ -1,9 +1,9 @@
 /** Random records of every schema language survive the destinations that store JSON, for any split into batches. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { openSearch } from '../../../../src/connectors/sinks/opensearch/index.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { BulkServer } from '../opensearch/bulk-server.ts';
 import { LANGUAGES, randomBatches, randomRecords } from './random-records.ts';
 import { archived, Group } from './support.ts';

@@ -3,11 +3,11 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { inspect } from 'node:util';
 import * as sdk from '@aws-sdk/client-s3';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { SinkError } from '../../../../src/connectors/sinks/errors.ts';
 import { s3 } from '../../../../src/connectors/sinks/files/s3.ts';
 import { S3ObjectStore } from '../../../../src/connectors/sinks/files/s3-object-store.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { type Handler, serve } from './http-server.ts';
 import { Group, recordsOf } from './support.ts';
 

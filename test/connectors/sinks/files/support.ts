@@ -1,11 +1,11 @@
 import { buffer } from 'node:stream/consumers';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import type { ScratchFile } from '../../../../src/connectors/sinks/files/scratch-file.ts';
 import { type FileSinkSettings, fileKeys } from '../../../../src/connectors/sinks/files/settings.ts';
 import { FileStore } from '../../../../src/connectors/sinks/files/store.ts';
 import type { Metadata, WriteOnceStore } from '../../../../src/connectors/sinks/files/write-once-store.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import type { SinkPartition, SinkRecord } from '../../../../src/connectors/sinks/store.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import type { Logger } from '../../../../src/core/platform/ports.ts';
 import { sinkRecord } from '../records.ts';
 

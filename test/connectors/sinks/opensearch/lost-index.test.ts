@@ -1,8 +1,8 @@
 /** The offsets of a group also advance without a write, so they alone do not show that an index has existed. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { sink } from '../../../../src/connectors/sinks/index.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { useSinks, WAIT } from '../pause-support.ts';
 import { BulkServer } from './bulk-server.ts';
 

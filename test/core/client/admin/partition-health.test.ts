@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
 import { healthLine, partitionTable, sizeText } from '../../../../src/cli/partition-table.ts';
-import { countStates, ReplicaLogs, topicHealth } from '../../../../src/core/client/admin/health/partition-health.ts';
+import {
+  countStates,
+  ReplicaLogs,
+  topicHealth,
+} from '../../../../src/core/client/admin/health/partition-health.ts';
 
 const partition = (number: number, leader: number | undefined, isr: number[]) => ({
   partition: number,

@@ -2,7 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 
-export const SURFACE = readFileSync(new URL('../../../releases/surface/snapshot.txt', import.meta.url), 'utf8');
+export const SURFACE = readFileSync(
+  new URL('../../../releases/surface/snapshot.txt', import.meta.url),
+  'utf8',
+);
 
 /** The methods that lack `timeoutMs` or `signal`, by reason. */
 export const EXEMPT: Readonly<Record<string, RegExp>> = {

@@ -12,13 +12,13 @@ import '../../../../src/schemas/registry/formats/avro/index.ts';
 import '../../../../src/schemas/registry/registry.ts';
 import { SimCluster } from '../../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { type ClientOptions, type ClientPorts, OdradekClient } from '../../../../src/client/index.ts';
-import { LiveClient } from '../../../../src/live/client/live-client.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { LoopClock, RunningTime } from '../../../../src/core/client/running-time.ts';
 import { nodeDigests } from '../../../../src/core/platform/crypto/digests.ts';
-import { serveRegistry } from '../../../../src/schemas/registry/serve.ts';
 import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
+import { LiveClient } from '../../../../src/live/client/live-client.ts';
+import { serveRegistry } from '../../../../src/schemas/registry/serve.ts';
 
 /** A node accepts tokens without TLS only from a loopback address. */
 const APP = '127.0.0.2';

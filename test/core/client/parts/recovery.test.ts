@@ -3,12 +3,12 @@
 import { describe, expect, test } from 'vitest';
 import '../../../../src/core/client/consumer/run/runner.ts';
 import '../../../../src/core/client/security.ts';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { type Deserializer, json, OdradekClient } from '../../../../src/client/index.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { nodeDigests } from '../../../../src/core/platform/crypto/digests.ts';
 import { streams } from '../../../../src/streams/index.ts';
-import { setUp } from '../../../streams/runtime/support.ts';
 import { simulatedLive } from '../../../live/client/simulated-live.ts';
+import { setUp } from '../../../streams/runtime/support.ts';
 
 async function withReaders(
   edition: number | undefined,

@@ -4,7 +4,11 @@
  */
 
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import { CLUSTER_DEFAULTS, Cluster, type ClusterLimits } from '../../../../src/core/client/cluster/cluster.ts';
+import {
+  CLUSTER_DEFAULTS,
+  Cluster,
+  type ClusterLimits,
+} from '../../../../src/core/client/cluster/cluster.ts';
 import { NodeDirectory } from '../../../../src/core/client/cluster/node-directory.ts';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';

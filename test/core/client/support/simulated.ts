@@ -3,8 +3,8 @@
 import { expect } from 'vitest';
 import { SimCluster } from '../../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { OdradekClient } from '../../../../src/client/index.ts';
+import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { LoopClock, RunningTime } from '../../../../src/core/client/running-time.ts';
 import type { PageState } from '../../../../src/core/platform/ports.ts';
 import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';

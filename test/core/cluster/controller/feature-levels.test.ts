@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
+import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { Harness } from './support/harness.ts';
 
 describe('the feature level', () => {

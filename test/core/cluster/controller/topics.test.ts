@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
-import { AllocateProducerIds, ID_POOL } from '../../../../src/core/protocol/messages/allocate-producer-ids.ts';
+import {
+  AllocateProducerIds,
+  ID_POOL,
+} from '../../../../src/core/protocol/messages/allocate-producer-ids.ts';
 import { CreatePartitions } from '../../../../src/core/protocol/messages/create-partitions.ts';
 import { CreateTopics } from '../../../../src/core/protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../../../../src/core/protocol/messages/delete-topics.ts';

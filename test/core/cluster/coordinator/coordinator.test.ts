@@ -2,9 +2,9 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GroupCoordinator } from '../../../../src/core/cluster/coordinator/coordinator.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../../../src/core/cluster/coordinator/limits.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
-import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { ERROR_CODE, KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
+import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import type { GroupKind } from '../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 
 const consumer = {
   type: 'Group',

@@ -9,7 +9,6 @@ import { stateOf } from '../../../../src/core/cluster/coordinator/describe.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../../../src/core/cluster/coordinator/limits.ts';
 import { parseKey, toKeys, toTopics } from '../../../../src/core/cluster/coordinator/partitions.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import type {
@@ -17,6 +16,7 @@ import type {
   ConsumerGroupHeartbeatResponse,
 } from '../../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
 import type { OffsetCommitRequest } from '../../../../src/core/protocol/messages/offset-commit.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 
 const GROUP = 'g';
 const REBALANCE_TIMEOUT_MS = 6_500;

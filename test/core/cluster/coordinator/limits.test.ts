@@ -10,10 +10,10 @@ import {
 } from '../../../../src/core/cluster/coordinator/transactions/limits.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { PrometheusMeter } from '../../../../src/core/platform/metrics/prometheus.ts';
 import { errorDefinition } from '../../../../src/core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 

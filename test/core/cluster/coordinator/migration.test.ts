@@ -3,11 +3,14 @@ import { GroupCoordinatorCore } from '../../../../src/core/cluster/coordinator/c
 import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts';
 import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import type { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import type { JoinGroupResponse } from '../../../../src/core/protocol/messages/join-group.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
-import { writeAssignment, writeSubscription } from '../../../../src/core/protocol/reading/consumer-protocol.ts';
+import {
+  writeAssignment,
+  writeSubscription,
+} from '../../../../src/core/protocol/reading/consumer-protocol.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

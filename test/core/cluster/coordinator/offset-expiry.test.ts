@@ -5,8 +5,8 @@ import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts
 import { expiredOffsets } from '../../../../src/core/cluster/coordinator/offsets.ts';
 import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
 import type { RecordOf } from '../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { STORED_GROUPS } from './support/fakes.ts';
 
 const TOPICS = { read: 'AQEBAQEBAQEBAQEBAQEBAQ', dropped: 'AgICAgICAgICAgICAgICAg' };

@@ -5,7 +5,6 @@ import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts
 import { resolveTopology } from '../../../../src/core/cluster/coordinator/streams/topology.ts';
 import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../../src/core/protocol/bytes/uuid.ts';
 import type { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import {
@@ -15,6 +14,7 @@ import {
   type Topology,
 } from '../../../../src/core/protocol/messages/streams-group-heartbeat.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { topicRecords } from './support/fakes.ts';
 
 type Subtopology = Topology['subtopologies'][number];

@@ -9,10 +9,10 @@ import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts
 import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../../src/core/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { uuidFromBytes } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { STORED_GROUPS, topicRecords } from './support/fakes.ts';
 
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };

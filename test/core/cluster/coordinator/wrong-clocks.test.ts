@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { GroupCoordinator } from '../../../../src/core/cluster/coordinator/coordinator.ts';
-import { StandbyCoordinator } from '../../../../src/mirrors/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../../src/core/cluster/coordinator/transactions/coordinator.ts';
+import { StandbyCoordinator } from '../../../../src/mirrors/coordinator/coordinator.ts';
 import { isHolding } from '../../../../src/mirrors/metadata/sections/standbys.ts';
 import { AgreedClock, DAY_MS, START_MS, YEAR_MS } from '../../platform/support/agreed-clock.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';

@@ -2,7 +2,10 @@ import { expect, test } from 'vitest';
 import { ALL_BROKERS, brokerConfigProblem } from '../../../../src/core/cluster/metadata/broker-configs.ts';
 import { canonicalValue } from '../../../../src/core/cluster/metadata/config-text.ts';
 import { groupConfigProblem } from '../../../../src/core/cluster/metadata/group-config.ts';
-import { canonicalTopicConfig, topicConfigProblem } from '../../../../src/core/cluster/metadata/topic-config.ts';
+import {
+  canonicalTopicConfig,
+  topicConfigProblem,
+} from '../../../../src/core/cluster/metadata/topic-config.ts';
 import { CONFIG_REFERENCES, CONFIGS_OF_GROUP } from '../../../../src/core/security/config-references.ts';
 
 test.each([

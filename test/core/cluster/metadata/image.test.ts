@@ -15,10 +15,10 @@ import {
   topicConfigOf,
   topicConfigProblem,
 } from '../../../../src/core/cluster/metadata/topic-config.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 import { topicNameProblem } from '../../../../src/core/protocol/topics/topic-name.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
 const partition = (topicId: string, n: number): MetadataRecord => ({

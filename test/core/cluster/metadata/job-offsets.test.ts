@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { MetadataImage, TopicImage } from '../../../../src/core/cluster/metadata/image.ts';
-import { RETIRED_NAMES_MAX, retireOffsets } from '../../../../src/queues/metadata/job-offsets.ts';
 import { persistentMap } from '../../../../src/core/cluster/metadata/persistent-map.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
+import { RETIRED_NAMES_MAX, retireOffsets } from '../../../../src/queues/metadata/job-offsets.ts';
 
 const topic = { id: 'id', name: 'emails', configs: persistentMap([['queue.group', 'emails']]) } as TopicImage;
 

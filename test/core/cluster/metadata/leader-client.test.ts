@@ -5,10 +5,10 @@ import {
   type RetryOptions,
   type SendToNode,
 } from '../../../../src/core/cluster/metadata/leader-client.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import type { LookupKeysRequest } from '../../../../src/core/protocol/messages/lookup-keys.ts';
 import type { ProduceRequest } from '../../../../src/core/protocol/messages/produce.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { batchOf } from '../../protocol/support/records.ts';
 import { topicRecords } from '../coordinator/support/fakes.ts';
 

@@ -4,8 +4,8 @@ import { offsetsTopicIn } from '../../../../src/core/cluster/metadata/offsets-to
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { offsetsPartitionOf } from '../../../../src/core/cluster/metadata/sections/groups.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 
 const TOPIC = uuidFrom(new Uint8Array(16).fill(1));
 

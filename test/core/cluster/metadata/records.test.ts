@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { RecordCodec } from '../../../../src/core/cluster/metadata/record-codec.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import type { RecordIn } from '../../../../src/core/cluster/metadata/section.ts';
-import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { uuidFrom } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { ProtocolError } from '../../../../src/core/protocol/errors/protocol-error.ts';
 import { PROTOCOL_VERSION } from '../../../../src/core/protocol/protocol-version.ts';
 import { array, bytes, int32, string, struct } from '../../../../src/core/protocol/schema.ts';
+import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
 

@@ -1,7 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { LogView } from '../../../../src/core/cluster/raft/log-view.ts';
-import type { Entry, Input, ReplicaKey, VoterChange, VoterSet } from '../../../../src/core/cluster/raft/types.ts';
+import type {
+  Entry,
+  Input,
+  ReplicaKey,
+  VoterChange,
+  VoterSet,
+} from '../../../../src/core/cluster/raft/types.ts';
 import { DEFAULT_RAFT_LIMITS, keyOf, type RaftLimits } from '../../../../src/core/cluster/raft/types.ts';
 import { VoterAdmin } from '../../../../src/core/cluster/raft/voter-admin.ts';
 import { QuorumSim } from './support/quorum-sim.ts';

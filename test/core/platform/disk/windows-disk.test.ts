@@ -2,7 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MemoryDisk } from '../../../../src/core/platform/disk/memory-disk.ts';
 import { WindowsDisk } from '../../../../src/core/platform/disk/windows-disk.ts';
-import { type Disk, DiskError, type DiskFile, type OpenOptions } from '../../../../src/core/platform/ports.ts';
+import {
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type OpenOptions,
+} from '../../../../src/core/platform/ports.ts';
 import { nodeTimers } from '../../../../src/core/platform/time/timers.ts';
 
 /** Stricter than Windows: it rejects every rename and removal that affects an open file. */

@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Host, PlacedPartition } from '../../../../src/core/protocol/scaling/layout.ts';
-import { assign, changeFactor, drain, type Move, rebalance } from '../../../../src/core/protocol/scaling/plan.ts';
+import {
+  assign,
+  changeFactor,
+  drain,
+  type Move,
+  rebalance,
+} from '../../../../src/core/protocol/scaling/plan.ts';
 
 interface Scene {
   readonly hosts: readonly Host[];

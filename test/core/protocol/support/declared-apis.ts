@@ -1,15 +1,17 @@
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AnyApi } from '../../../../src/core/protocol/api.ts';
 
-const directory = join(import.meta.dirname, '../../../../src/core/protocol/messages');
-const files: readonly object[] = await Promise.all(
-  readdirSync(directory).map((file) => import(join(directory, file))),
-);
+const src = join(import.meta.dirname, '../../../../src');
+const paths = readdirSync(src)
+  .map((owner) => join(src, owner, 'protocol/messages'))
+  .filter((directory) => existsSync(directory))
+  .flatMap((directory) => readdirSync(directory).map((file) => join(directory, file)));
+const files: readonly object[] = await Promise.all(paths.map((path) => import(path)));
 const isApi = (value: unknown): value is AnyApi =>
   typeof value === 'object' && value !== null && 'msgpack' in value;
 
-/** Every API that a file of `src/core/protocol/messages/` declares, by key. */
+/** Every API that the core or a feature declares in its `protocol/messages/`, by key. */
 export const declaredApis: ReadonlyMap<number, AnyApi> = new Map(
   files
     .flatMap((file) => Object.values(file).filter(isApi))

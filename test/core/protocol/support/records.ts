@@ -1,6 +1,9 @@
 import fc from 'fast-check';
 import type { ProducerStamp } from '../../../../src/core/protocol/records/record-batch.ts';
-import { RecordBatchBuilder, type RecordInput } from '../../../../src/core/protocol/records/record-batch-builder.ts';
+import {
+  RecordBatchBuilder,
+  type RecordInput,
+} from '../../../../src/core/protocol/records/record-batch-builder.ts';
 
 const bytes = fc.uint8Array({ maxLength: 200 });
 const timestamp = fc.oneof(

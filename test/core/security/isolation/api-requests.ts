@@ -9,8 +9,8 @@ import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record
 import type { Schema } from '../../../../src/core/protocol/schema.ts';
 import type { Draw } from '../../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../../fuzz/harness/target.ts';
-import { anyValue } from '../../protocol/support/arbitrary.ts';
 import { SERVED_APIS } from '../../../support/served-apis.ts';
+import { anyValue } from '../../protocol/support/arbitrary.ts';
 import type { Aim } from './world.ts';
 
 export const APIS = [ApiVersions, ...SERVED_APIS.map(({ api }) => api), ...RAFT_APIS] as AnyApi[];

@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { expect, vi } from 'vitest';
 import { bytes, Odradek } from '../../../../src/client/node.ts';
 import { COMPRESSION, type CompressionName } from '../../../../src/core/protocol/codecs/compression.ts';
-import { DELAY_HEADER } from '../../../../src/queues/protocol/delay-headers.ts';
 import { listenerConfigs } from '../../../../src/core/server/config/listener-config.ts';
-import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
 import { type HttpRoute, HttpRouter } from '../../../../src/core/transport/http/http-router.ts';
 import { RpcServer } from '../../../../src/core/transport/rpc/rpc-server.ts';
+import { DELAY_HEADER } from '../../../../src/queues/protocol/delay-headers.ts';
+import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
 import { EXISTING } from '../../../fuzz/harness/target.ts';
 import { http, oauthBearer, originOf, tokenOf } from '../../../http/support.ts';
 

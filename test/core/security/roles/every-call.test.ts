@@ -10,14 +10,14 @@ import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../../src/core/p
 import { apiActionOf } from '../../../../src/core/protocol/access/actions.ts';
 import { ERROR_CODE, type KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
-import { QueryJobs, RunJobCalls } from '../../../../src/queues/protocol/messages/job-calls.ts';
-import { JOB_COMMAND, UpdateJobs } from '../../../../src/queues/protocol/messages/update-jobs.ts';
-import { JOB_CHANGES, JOB_QUERIES } from '../../../../src/queues/protocol/job-calls.ts';
 import { AccessControl } from '../../../../src/core/server/apis/auth/access-control.ts';
 import { OPERATIONS } from '../../../../src/http/operations.ts';
+import { JOB_CHANGES, JOB_QUERIES } from '../../../../src/queues/protocol/job-calls.ts';
+import { QueryJobs, RunJobCalls } from '../../../../src/queues/protocol/messages/job-calls.ts';
+import { JOB_COMMAND, UpdateJobs } from '../../../../src/queues/protocol/messages/update-jobs.ts';
+import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { CLIENT, OPEN_ACCESS, resetWorld, world } from '../../server/apis/support/fake-broker.ts';
 import { isDenied, NAME } from '../../server/apis/support/sample-requests.ts';
-import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { withRoles } from './support.ts';
 
 /** Each role is granted on `NAME`, which is also the topic, the queue, the group and the mirror of each request. */

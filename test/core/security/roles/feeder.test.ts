@@ -5,8 +5,6 @@ import { grantRole, revokeRole } from '../../../../src/client/admin/role-changes
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { aclKey } from '../../../../src/core/cluster/metadata/sections/acls.ts';
 import { credentialKey } from '../../../../src/core/cluster/metadata/sections/scram-credentials.ts';
-import { RemoteCluster } from '../../../../src/mirrors/runner/remote-cluster.ts';
-import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import {
   CLUSTER_NAME,
   OPERATION,
@@ -18,13 +16,19 @@ import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
 import { DescribeUserScramCredentials } from '../../../../src/core/protocol/messages/describe-user-scram-credentials.ts';
-import { MirrorHeartbeat, MirrorTopics, PromoteMirror } from '../../../../src/mirrors/protocol/messages/mirror.ts';
+import {
+  MirrorHeartbeat,
+  MirrorTopics,
+  PromoteMirror,
+} from '../../../../src/mirrors/protocol/messages/mirror.ts';
 import {
   type CutItem,
   DescribeHeldCut,
   SealStandby,
   StoreStandbyCut,
 } from '../../../../src/mirrors/protocol/messages/standby.ts';
+import { RemoteCluster } from '../../../../src/mirrors/runner/remote-cluster.ts';
+import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
 import { PATIENCE } from '../../../patience.ts';
 import { recordingLogger } from '../../transport/support/recording-logger.ts';
 import { PASSWORD, withRoles } from './support.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { filterOf } from '../../../../src/core/client/admin/acls.ts';
 import { markerOf } from '../../../../src/core/cluster/metadata/sections/roles.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { describeAcls } from '../../../../src/core/server/apis/handlers/describe-acls.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { CLIENT } from '../../server/apis/support/fake-broker.ts';
 
 test("Kafka's tools list a marker that an earlier release has stored, but not the record of a role", async () => {

@@ -1,10 +1,10 @@
 /** How roles are stored, replaced and copied, and the roles that copy a cluster. */
 
 import { expect, test } from 'vitest';
-import { listAccess, revokeRole } from '../../../../src/client/admin/role-changes.ts';
-import { entriesOf, grantIn, recordOf } from '../../../../src/client/admin/roles.ts';
 import { createBackup } from '../../../../src/backups/runner/create.ts';
 import { planRestore, runRestore } from '../../../../src/backups/runner/restore/restore.ts';
+import { listAccess, revokeRole } from '../../../../src/client/admin/role-changes.ts';
+import { entriesOf, grantIn, recordOf } from '../../../../src/client/admin/roles.ts';
 import { MemoryObjectStore } from '../../storage/object-store/memory-store.ts';
 import { withRoles } from './support.ts';
 

@@ -1,11 +1,14 @@
 import { expect, test } from 'vitest';
 import { endRestore } from '../../../../src/backups/controller/restores.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
-import { CreateAcls } from '../../../../src/core/protocol/messages/create-acls.ts';
 import { EndRestore } from '../../../../src/backups/protocol/messages/restore.ts';
+import { CreateAcls } from '../../../../src/core/protocol/messages/create-acls.ts';
 import { UpdateFeatures } from '../../../../src/core/protocol/messages/update-features.ts';
-import { administrativeRuleOf, changesIn } from '../../../../src/core/server/apis/logging/administrative-changes.ts';
+import {
+  administrativeRuleOf,
+  changesIn,
+} from '../../../../src/core/server/apis/logging/administrative-changes.ts';
 import { auditorOf } from '../../../../src/core/server/apis/logging/audited.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 
 test('UpdateFeatures changes nothing, so its entries get no audit lines although it requires ALTER', () => {
   expect(administrativeRuleOf(CreateAcls)).toMatchObject({ operation: 'alter', on: 'cluster' });

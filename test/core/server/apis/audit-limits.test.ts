@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { type AuditMode, type LogLevel, LogLevels } from '../../../../src/core/platform/logging/log-levels.ts';
+import {
+  type AuditMode,
+  type LogLevel,
+  LogLevels,
+} from '../../../../src/core/platform/logging/log-levels.ts';
 import { apiActionOf } from '../../../../src/core/protocol/access/actions.ts';
 import {
   AUDIT_EVENTS,

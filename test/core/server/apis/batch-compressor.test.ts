@@ -4,11 +4,19 @@ import { topicConfigOf } from '../../../../src/core/cluster/metadata/topic-confi
 import { PrometheusMeter } from '../../../../src/core/platform/metrics/prometheus.ts';
 import type { BackgroundThread } from '../../../../src/core/platform/ports.ts';
 import { nodeClock as clock } from '../../../../src/core/platform/time/clock.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../../src/core/protocol/codecs/compression.ts';
+import {
+  COMPRESSION,
+  loadCompressor,
+  setCodecLoader,
+} from '../../../../src/core/protocol/codecs/compression.ts';
 import { decompress } from '../../../../src/core/protocol/codecs/decompression.ts';
 import { javascriptCodecs } from '../../../../src/core/protocol/codecs/javascript.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
-import { compressionOf, stampProducer, verifyBatch } from '../../../../src/core/protocol/records/record-batch.ts';
+import {
+  compressionOf,
+  stampProducer,
+  verifyBatch,
+} from '../../../../src/core/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
 import {
   BatchCompressor,

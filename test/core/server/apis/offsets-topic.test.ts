@@ -3,7 +3,6 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../../src/core/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ZERO_UUID } from '../../../../src/core/protocol/bytes/uuid.ts';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { Fetch } from '../../../../src/core/protocol/messages/fetch.ts';
@@ -14,6 +13,7 @@ import { ATTRIBUTE, verifyBatch } from '../../../../src/core/protocol/records/re
 import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
 import { REFRESH_MS } from '../../../../src/core/server/apis/offsets-topic/log.ts';
 import { commitRecord } from '../../../../src/core/server/apis/offsets-topic/records.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { ask, batchOfMagic, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 
 /** Both group ids hash to `PARTITION` of `__consumer_offsets`. */

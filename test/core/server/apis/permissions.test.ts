@@ -11,13 +11,16 @@ import {
   type Rule,
 } from '../../../../src/core/protocol/access/access.ts';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
-import { type OriginalCaller, ProxyConnection } from '../../../../src/core/protocol/messages/proxy-connection.ts';
+import {
+  type OriginalCaller,
+  ProxyConnection,
+} from '../../../../src/core/protocol/messages/proxy-connection.ts';
 import { NODE } from '../../../../src/core/security/principal.ts';
 import { AccessControl, deferredPermission } from '../../../../src/core/server/apis/auth/access-control.ts';
 import { brokerRoutes } from '../../../../src/core/server/apis/routes.ts';
-import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { sources } from '../../../tidy/sources.ts';
+import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
 import { isDenied, NAME, sampleOf } from './support/sample-requests.ts';
 
@@ -148,8 +151,9 @@ test('no client can add __consumer_offsets to a transaction', async () => {
 });
 
 test('handlers check no permission that their API does not declare', () => {
-  const direct = sources('src/core/server/apis/handlers').filter(({ lines }) =>
-    lines.some((line) => /\.(may|authorizerFor)\(/.test(line)),
+  const direct = sources().filter(
+    ({ path, lines }) =>
+      path.includes('/handlers/') && lines.some((line) => /\.(may|authorizerFor)\(/.test(line)),
   );
   expect(direct.map(({ path }) => path)).toEqual([]);
   expect(() => deferredPermission(ProxyConnection, 'describe', world.context, CLIENT)).toThrow(

@@ -1,6 +1,9 @@
 import { beforeEach, expect, test } from 'vitest';
 import { AccessControl } from '../../../../src/core/server/apis/auth/access-control.ts';
-import { admittedProducerId, transactionHolderError } from '../../../../src/core/server/apis/auth/producer-access.ts';
+import {
+  admittedProducerId,
+  transactionHolderError,
+} from '../../../../src/core/server/apis/auth/producer-access.ts';
 import { CLIENT, OPEN_ACCESS, PEER, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 
 const as = (name: string) => ({ ...CLIENT, caller: { ...CLIENT.caller, principal: { type: 'User', name } } });

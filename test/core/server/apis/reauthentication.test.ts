@@ -10,7 +10,10 @@ import { Authenticator } from '../../../../src/core/server/apis/auth/authenticat
 import { brokerRoutes } from '../../../../src/core/server/apis/routes.ts';
 import { RpcClient } from '../../../../src/core/transport/rpc/rpc-client.ts';
 import { RpcServer } from '../../../../src/core/transport/rpc/rpc-server.ts';
-import { type ClientAuthenticator, saslAuthenticator } from '../../../../src/core/transport/rpc/sasl-client.ts';
+import {
+  type ClientAuthenticator,
+  saslAuthenticator,
+} from '../../../../src/core/transport/rpc/sasl-client.ts';
 import { SERVED_APIS } from '../../../support/served-apis.ts';
 import { resetWorld, world } from './support/fake-broker.ts';
 

@@ -1,15 +1,15 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import { isRetriable } from '../../../../src/core/client/errors.ts';
 import { RAFT_APIS } from '../../../../src/core/cluster/raft/wire.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import type { AnyApi } from '../../../../src/core/protocol/api.ts';
 import { ApiVersions } from '../../../../src/core/protocol/messages/api-versions.ts';
-import { QueryJobs } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import { Metadata } from '../../../../src/core/protocol/messages/metadata.ts';
 import { Push } from '../../../../src/core/protocol/messages/subscribe.ts';
 import { brokerRoutes } from '../../../../src/core/server/apis/routes.ts';
-import { declaredApis } from '../../protocol/support/declared-apis.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
+import { QueryJobs } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import { SERVED_APIS } from '../../../support/served-apis.ts';
+import { declaredApis } from '../../protocol/support/declared-apis.ts';
 import { ask, CLIENT, failure, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);

@@ -3,7 +3,11 @@ import { beforeEach, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import type { TopicImage } from '../../../../src/core/cluster/metadata/image.ts';
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../../../src/core/protocol/access/access.ts';
-import { COMPRESSION, loadCompressor, setCodecLoader } from '../../../../src/core/protocol/codecs/compression.ts';
+import {
+  COMPRESSION,
+  loadCompressor,
+  setCodecLoader,
+} from '../../../../src/core/protocol/codecs/compression.ts';
 import { nodeCodecs } from '../../../../src/core/protocol/codecs/native.ts';
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import { partitionOfKey } from '../../../../src/core/protocol/keys/murmur2.ts';

@@ -9,9 +9,9 @@ import { Fetch } from '../../../../src/core/protocol/messages/fetch.ts';
 import { Metadata } from '../../../../src/core/protocol/messages/metadata.ts';
 import { Produce } from '../../../../src/core/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
-import { startCluster } from '../../../../src/testing/start-cluster.ts';
 import { RpcClient } from '../../../../src/core/transport/rpc/rpc-client.ts';
 import { WsDialer } from '../../../../src/core/transport/websocket/ws-dialer.ts';
+import { startCluster } from '../../../../src/testing/start-cluster.ts';
 import { KafkaPeer } from './kafka-peer.ts';
 
 /** Starts one node with a topic `t` for a test file, and returns helpers that send requests to it. */

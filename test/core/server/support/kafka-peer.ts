@@ -1,6 +1,9 @@
 import { connect, type Socket } from 'node:net';
 import type { Api } from '../../../../src/core/protocol/api.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../../../src/core/protocol/encoding/kafka-codec.ts';
+import {
+  decodeKafkaResponse,
+  encodeKafkaRequest,
+} from '../../../../src/core/protocol/encoding/kafka-codec.ts';
 import { FrameReader } from '../../../../src/core/transport/kafka/kafka-frames.ts';
 
 /** A minimal Kafka client that sends arbitrary frames and returns the responses in order. */

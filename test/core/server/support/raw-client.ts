@@ -7,7 +7,10 @@ import {
   decodeResponseHeader,
   encodeRequest,
 } from '../../../../src/core/protocol/encoding/codec.ts';
-import { decodeKafkaResponse, encodeKafkaRequest } from '../../../../src/core/protocol/encoding/kafka-codec.ts';
+import {
+  decodeKafkaResponse,
+  encodeKafkaRequest,
+} from '../../../../src/core/protocol/encoding/kafka-codec.ts';
 import { ApiVersions } from '../../../../src/core/protocol/messages/api-versions.ts';
 import { SaslAuthenticate } from '../../../../src/core/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../../../src/core/protocol/messages/sasl-handshake.ts';

@@ -5,9 +5,9 @@ import type { SimNode } from '../../../../chaos/sim/node.ts';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../../chaos/workloads/client-machine.ts';
 import { describeFailureImpacts } from '../../../../src/core/client/admin/health/redundancy.ts';
-import { OdradekNode } from '../../../../src/node/odradek-node.ts';
 import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../../../src/core/server/config/config-check.ts';
+import { OdradekNode } from '../../../../src/node/odradek-node.ts';
 
 const VOTERS = ['1@n1:7001', '2@n2:7001', '3@n3:7001'];
 type Files = ReadonlyMap<string, Uint8Array>;

@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { ATTRIBUTE, FIELD, stampBatch, stampProducer } from '../../../../src/core/protocol/records/record-batch.ts';
+import {
+  ATTRIBUTE,
+  FIELD,
+  stampBatch,
+  stampProducer,
+} from '../../../../src/core/protocol/records/record-batch.ts';
 import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
 import { batch, TestNode } from './support.ts';
 

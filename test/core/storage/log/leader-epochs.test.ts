@@ -1,6 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeEpochs, encodeEpochs } from '../../../../src/core/storage/log/checkpoints/checkpoint-format.ts';
+import {
+  decodeEpochs,
+  encodeEpochs,
+} from '../../../../src/core/storage/log/checkpoints/checkpoint-format.ts';
 import { LeaderEpochs } from '../../../../src/core/storage/log/leader-epochs.ts';
 
 describe('the leader-epoch cache', () => {

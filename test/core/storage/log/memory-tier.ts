@@ -1,7 +1,10 @@
 import { lastOffsetOf, readBatchHeader } from '../../../../src/core/protocol/records/record-batch.ts';
 import type { FetchedRecords } from '../../../../src/core/storage/log/log-state.ts';
 import type { PartitionLog } from '../../../../src/core/storage/log/partition-log.ts';
-import { type AbortedTransaction, joinAborted } from '../../../../src/core/storage/log/producers/transactions.ts';
+import {
+  type AbortedTransaction,
+  joinAborted,
+} from '../../../../src/core/storage/log/producers/transactions.ts';
 import {
   firstRecordSince,
   type TimestampedOffset,

@@ -3,7 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../../src/core/platform/metrics/silent-meter.ts';
 import { readBatchHeader, stampBatch } from '../../../../src/core/protocol/records/record-batch.ts';
-import { decodeProducers, encodeProducers } from '../../../../src/core/storage/log/checkpoints/checkpoint-format.ts';
+import {
+  decodeProducers,
+  encodeProducers,
+} from '../../../../src/core/storage/log/checkpoints/checkpoint-format.ts';
 import { DEFAULT_LOG_LIMITS } from '../../../../src/core/storage/log/log-config.ts';
 import type { LogDirectory } from '../../../../src/core/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../../src/core/storage/log/partition-log.ts';

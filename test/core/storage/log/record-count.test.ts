@@ -1,6 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ATTRIBUTE, FIELD, RECORD_BATCH_HEADER_BYTES } from '../../../../src/core/protocol/records/record-batch.ts';
+import {
+  ATTRIBUTE,
+  FIELD,
+  RECORD_BATCH_HEADER_BYTES,
+} from '../../../../src/core/protocol/records/record-batch.ts';
 import type { AbortedTransaction } from '../../../../src/core/storage/log/producers/transactions.ts';
 import { type CountedLog, countRecords } from '../../../../src/core/storage/log/reading/record-count.ts';
 

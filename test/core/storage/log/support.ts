@@ -5,7 +5,11 @@ import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { COMPRESSION, type CompressionId } from '../../../../src/core/protocol/codecs/compression.ts';
 import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
 import { decodeRecords } from '../../../../src/core/protocol/records/record-decoder.ts';
-import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../../../src/core/storage/log/log-config.ts';
+import {
+  DEFAULT_LOG_CONFIG,
+  type LogConfig,
+  type LogLimits,
+} from '../../../../src/core/storage/log/log-config.ts';
 import { LogDirectory, type LogPolicy } from '../../../../src/core/storage/log/log-directory.ts';
 import type { FetchedRecords } from '../../../../src/core/storage/log/log-state.ts';
 import type { PartitionLog } from '../../../../src/core/storage/log/partition-log.ts';

@@ -1,6 +1,9 @@
 import { stampBatch } from '../../../../src/core/protocol/records/record-batch.ts';
 import type { SegmentState } from '../../../../src/core/storage/log/segment-object/footer.ts';
-import { type WrittenSegment, writeSegmentObject } from '../../../../src/core/storage/log/segment-object/writer.ts';
+import {
+  type WrittenSegment,
+  writeSegmentObject,
+} from '../../../../src/core/storage/log/segment-object/writer.ts';
 import type { ObjectStore } from '../../../../src/core/storage/object-store/object-store.ts';
 import { batch } from '../log/support.ts';
 

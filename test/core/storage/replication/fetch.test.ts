@@ -1,5 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { appendRestored, skippingBatches } from '../../../../src/core/storage/replication/restored-records.ts';
+import {
+  appendRestored,
+  skippingBatches,
+} from '../../../../src/core/storage/replication/restored-records.ts';
 import { valuesIn } from '../log/support.ts';
 import { batch, errorOf, fetchRequest, partitionIn, SimCluster, TOPIC } from './support/sim-cluster.ts';
 

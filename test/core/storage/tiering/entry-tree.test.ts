@@ -6,7 +6,6 @@ import {
   type RemoteEntry,
 } from '../../../../src/core/cluster/metadata/sections/remote-logs.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import {
   isReferenced,
   MANIFEST_ENTRIES,
@@ -19,6 +18,7 @@ import {
   withSegment,
 } from '../../../../src/core/storage/tiering/entry-tree.ts';
 import { Manifests } from '../../../../src/core/storage/tiering/manifests.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 
 /** A remote tier, and the flat list of all segments that it ever had. */

@@ -10,7 +10,6 @@ import {
 } from '../../../../src/core/cluster/controller/partitions/remote-logs.ts';
 import { configRecord } from '../../../../src/core/cluster/controller/topics/topic-configs.ts';
 import type { MetadataImage, TopicImage } from '../../../../src/core/cluster/metadata/image.ts';
-import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { errorDefinition } from '../../../../src/core/protocol/errors/errors.ts';
 import type { AlterRemoteLogRequest } from '../../../../src/core/protocol/messages/alter-remote-log.ts';
 import { limits } from '../../../../src/core/server/config/limits-config.ts';
@@ -19,6 +18,7 @@ import { nameOf, prefixOf } from '../../../../src/core/storage/tiering/object-na
 import { RemoteReader } from '../../../../src/core/storage/tiering/read/remote-reader.ts';
 import { RemoteLog } from '../../../../src/core/storage/tiering/remote-log.ts';
 import { Sweeper } from '../../../../src/core/storage/tiering/sweeper.ts';
+import { EMPTY_IMAGE } from '../../../../src/node/metadata.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 
 const topicId = 'A'.repeat(22);

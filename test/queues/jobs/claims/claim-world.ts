@@ -1,7 +1,9 @@
 /** The claimable jobs of one queue without a node: a table, the compacted log of its records, and a manual clock. */
 
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
-import type { CallBatch } from '../../../../src/queues/protocol/messages/job-calls.ts';
+import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
+import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
+import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';
 import {
   CHILD_STATES,
   type ChangeArgs,
@@ -10,9 +12,7 @@ import {
   type NewJob,
 } from '../../../../src/queues/protocol/job-calls.ts';
 import { parseJobKey } from '../../../../src/queues/protocol/job-tracking.ts';
-import type { ClaimRules, ClaimStore } from '../../../../src/queues/jobs/claims/claim-store.ts';
-import { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
-import { textOf } from '../../../../src/queues/jobs/claims/claimable-job.ts';
+import type { CallBatch } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import { newTrees } from '../../trees/support.ts';
 
 type StoredRecord = Parameters<ClaimStore['load']>[1];

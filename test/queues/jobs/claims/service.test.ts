@@ -3,10 +3,10 @@
 // Virtual time would run out during the client's dynamic imports.
 import '../../../../src/core/client/security.ts';
 import { expect, test } from 'vitest';
-import { ClaimClient } from '../../../../src/queues/client/claims/claim-client.ts';
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
-import type { NewJob } from '../../../../src/queues/protocol/job-calls.ts';
 import type { NodeConfigInput } from '../../../../src/core/server/config/config.ts';
+import { ClaimClient } from '../../../../src/queues/client/claims/claim-client.ts';
+import type { NewJob } from '../../../../src/queues/protocol/job-calls.ts';
 import { simulatedQueue } from '../../client/simulated-queue.ts';
 
 const CLAIM = { lock: 'lock', lockMs: 30_000 };

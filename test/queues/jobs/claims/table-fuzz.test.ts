@@ -3,8 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../chaos/sim/prng.ts';
-import type { JobChangeResults } from '../../../../src/queues/protocol/job-calls.ts';
 import type { ClaimTable } from '../../../../src/queues/jobs/claims/claim-table.ts';
+import type { JobChangeResults } from '../../../../src/queues/protocol/job-calls.ts';
 import { ClaimWorld, stateOf } from './claim-world.ts';
 import { QUEUES, randomCall } from './random-calls.ts';
 

@@ -1,19 +1,19 @@
 /** Builds and writes the dead letters of `consumer.run`, and those of the NestJS transport. */
 
+import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import {
   DEAD_LETTER_BYTES_MAX,
   DEAD_LETTER_HEADER,
   splitStack,
 } from '../../../protocol/topics/dead-letter-headers.ts';
 import { withErrorFitted } from '../../../protocol/topics/dead-letter-size.ts';
-import type { RecordHeader } from '../../../protocol/records/record-batch-builder.ts';
 import { CoreAdmin } from '../../admin/core-admin.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { ensureTopic } from '../../ensure-topic.ts';
+import { errorWithStack } from '../../error-report.ts';
 import { messageBytesMaxOf, sendFitted } from '../../fitted-send.ts';
 import { Producer } from '../../producer/producer.ts';
 import { headersOf } from '../../producer/record-serializer.ts';
-import { errorWithStack } from '../../error-report.ts';
 import type { OutputRecord } from './output.ts';
 import type { RawRecord, Task } from './partition-tasks.ts';
 

@@ -11,7 +11,6 @@ import type { Decompressor } from '../../../protocol/codecs/decompression.ts';
 import { type ErrorName, KafkaError } from '../../../protocol/errors/errors.ts';
 import { InvalidRecords } from '../../../protocol/errors/invalid-records.ts';
 import { partitionOfKey } from '../../../protocol/keys/murmur2.ts';
-import { DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/topics/dead-letter-headers.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -23,6 +22,7 @@ import {
 } from '../../../protocol/records/record-batch.ts';
 import { RecordCursor } from '../../../protocol/records/record-cursor.ts';
 import { checkTimestampWidth } from '../../../protocol/records/timestamp-units.ts';
+import { DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/topics/dead-letter-headers.ts';
 import { type KeyScope, keyMatcher, scopeAdvice } from '../../../security/key-scope.ts';
 
 /** Queues, delay topics and dead-letter topics act on these headers, for example by replying to another key. */

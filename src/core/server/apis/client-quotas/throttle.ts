@@ -327,7 +327,10 @@ export class ClientThrottle {
    */
   #pauseOf(route: BrokerRoute, caller: Caller): Promise<void> | undefined {
     const isHeldBack =
-      caller.encoding === 'kafka' || route.api.key === Produce.key || route.quota?.isPausable || isFetch(route);
+      caller.encoding === 'kafka' ||
+      route.api.key === Produce.key ||
+      route.quota?.isPausable ||
+      isFetch(route);
     return isHeldBack ? this.#paused.get(caller)?.over : undefined;
   }
 

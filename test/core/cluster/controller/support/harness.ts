@@ -4,8 +4,6 @@ import type { ControllerConfig } from '../../../../../src/core/cluster/controlle
 import { Controller } from '../../../../../src/core/cluster/controller/controller.ts';
 import type { PartitionImage } from '../../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../../src/core/cluster/metadata/records.ts';
-import { FEATURES } from '../../../../../src/node/features.ts';
-import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../../src/node/metadata.ts';
 import type { Clock, Logger, Random, Timers } from '../../../../../src/core/platform/ports.ts';
 import type { Api } from '../../../../../src/core/protocol/api.ts';
 import { uuidFrom } from '../../../../../src/core/protocol/bytes/uuid.ts';
@@ -19,10 +17,15 @@ import {
   type BrokerHeartbeatRequest,
 } from '../../../../../src/core/protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../../../../../src/core/protocol/messages/broker-registration.ts';
-import { CreateTopics, type CreateTopicsRequest } from '../../../../../src/core/protocol/messages/create-topics.ts';
+import {
+  CreateTopics,
+  type CreateTopicsRequest,
+} from '../../../../../src/core/protocol/messages/create-topics.ts';
 import { IncrementalAlterConfigs } from '../../../../../src/core/protocol/messages/incremental-alter-configs.ts';
 import { PROTOCOL_VERSION } from '../../../../../src/core/protocol/protocol-version.ts';
 import type { DiskReport } from '../../../../../src/core/protocol/scaling/cluster-state.ts';
+import { FEATURES } from '../../../../../src/node/features.ts';
+import { EMPTY_IMAGE, METADATA_FORMAT } from '../../../../../src/node/metadata.ts';
 import { checkInvariants } from './invariants.ts';
 
 const CLUSTER_ID = uuidFrom(new Uint8Array(16).fill(200));

@@ -3,8 +3,14 @@ import { expect, test } from 'vitest';
 import { ClassicGroup } from '../../../../../src/core/cluster/coordinator/classic/classic-group.ts';
 import type { DelayedResponse } from '../../../../../src/core/cluster/coordinator/classic/responses.ts';
 import { ERROR_CODE, KafkaError } from '../../../../../src/core/protocol/errors/errors.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '../../../../../src/core/protocol/messages/join-group.ts';
-import type { SyncGroupRequest, SyncGroupResponse } from '../../../../../src/core/protocol/messages/sync-group.ts';
+import type {
+  JoinGroupRequest,
+  JoinGroupResponse,
+} from '../../../../../src/core/protocol/messages/join-group.ts';
+import type {
+  SyncGroupRequest,
+  SyncGroupResponse,
+} from '../../../../../src/core/protocol/messages/sync-group.ts';
 import { LIMITS } from './support.ts';
 
 const CLIENTS = 4;

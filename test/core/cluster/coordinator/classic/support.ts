@@ -1,7 +1,13 @@
 import { ClassicGroup } from '../../../../../src/core/cluster/coordinator/classic/classic-group.ts';
 import { KafkaError } from '../../../../../src/core/protocol/errors/errors.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '../../../../../src/core/protocol/messages/join-group.ts';
-import type { SyncGroupRequest, SyncGroupResponse } from '../../../../../src/core/protocol/messages/sync-group.ts';
+import type {
+  JoinGroupRequest,
+  JoinGroupResponse,
+} from '../../../../../src/core/protocol/messages/join-group.ts';
+import type {
+  SyncGroupRequest,
+  SyncGroupResponse,
+} from '../../../../../src/core/protocol/messages/sync-group.ts';
 
 export const LIMITS = {
   groupMembersMax: 5,

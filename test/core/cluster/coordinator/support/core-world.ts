@@ -3,12 +3,12 @@ import type { Eviction } from '../../../../../src/core/cluster/coordinator/consu
 import { GroupCoordinatorCore } from '../../../../../src/core/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../../../src/core/cluster/coordinator/limits.ts';
 import type { MetadataRecord } from '../../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import type { ERROR_CODE } from '../../../../../src/core/protocol/errors/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
 } from '../../../../../src/core/protocol/messages/consumer-group-heartbeat.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 
 export const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 export const EMPTY: ConsumerGroupHeartbeatRequest = {

@@ -4,9 +4,9 @@ import type { MetadataLog } from '../../../../../src/core/cluster/coordinator/gr
 import type { LiveGroups } from '../../../../../src/core/cluster/coordinator/subscriptions.ts';
 import type { MetadataImage } from '../../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import type { Clock, Logger, Random, Timer, Timers } from '../../../../../src/core/platform/ports.ts';
 import { KafkaError } from '../../../../../src/core/protocol/errors/errors.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 
 /** The view of a coordinator that has no classic rebalance in progress. */
 export const STORED_GROUPS: LiveGroups = {

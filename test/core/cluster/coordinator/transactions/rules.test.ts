@@ -19,8 +19,8 @@ import { initProducer } from '../../../../../src/core/cluster/coordinator/transa
 import type { Producer } from '../../../../../src/core/cluster/coordinator/transactions/transaction.ts';
 import type { MetadataImage } from '../../../../../src/core/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import { ERROR_CODE, type ErrorName } from '../../../../../src/core/protocol/errors/errors.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import { topicRecords } from '../support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

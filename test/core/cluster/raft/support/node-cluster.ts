@@ -1,5 +1,9 @@
 import { SimWorld } from '../../../../../chaos/sim/world.ts';
-import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../../../src/core/cluster/raft/raft-node.ts';
+import {
+  RaftNode,
+  type RaftNodeLimits,
+  type StateMachine,
+} from '../../../../../src/core/cluster/raft/raft-node.ts';
 import type { Disk } from '../../../../../src/core/platform/ports.ts';
 import type { AnyApi } from '../../../../../src/core/protocol/api.ts';
 import { uuidFrom } from '../../../../../src/core/protocol/bytes/uuid.ts';

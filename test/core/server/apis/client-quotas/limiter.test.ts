@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import { ClientQuotaLimiter } from '../../../../../src/core/server/apis/client-quotas/limiter.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 
 type Names = { readonly user?: string | null; readonly client?: string | null };
 

@@ -2,13 +2,13 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { SimWorld } from '../../../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../../../src/core/client/cluster/rpc.ts';
 import * as scopes from '../../../../../src/core/cluster/metadata/client-quotas.ts';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import type { AnyApi } from '../../../../../src/core/protocol/api.ts';
 import { Fetch } from '../../../../../src/core/protocol/messages/fetch.ts';
 import { ListOffsets } from '../../../../../src/core/protocol/messages/list-offsets.ts';
 import { Produce } from '../../../../../src/core/protocol/messages/produce.ts';
 import { ClientThrottle } from '../../../../../src/core/server/apis/client-quotas/throttle.ts';
 import type { RequestContext } from '../../../../../src/core/server/apis/request-context.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import { fetchOf, produceOf } from '../../support/kafka-listener.ts';
 
 afterEach(() => void vi.restoreAllMocks());

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { ERROR_CODE } from '../../../../../src/core/protocol/errors/errors.ts';
-import type { FetchPlan, FetchSessionCache } from '../../../../../src/core/server/apis/fetch-sessions/cache.ts';
+import type {
+  FetchPlan,
+  FetchSessionCache,
+} from '../../../../../src/core/server/apis/fetch-sessions/cache.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 
 function begun(result: ReturnType<FetchSessionCache['begin']>): FetchPlan {

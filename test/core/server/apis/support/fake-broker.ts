@@ -2,12 +2,10 @@
 
 import { expect } from 'vitest';
 import { GroupCoordinator } from '../../../../../src/core/cluster/coordinator/coordinator.ts';
-import { ShareCoordinator } from '../../../../../src/queues/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../../../src/core/cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../../../../../src/core/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../../../src/core/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../../src/core/cluster/metadata/records.ts';
-import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
 import { LogLevels } from '../../../../../src/core/platform/logging/log-levels.ts';
 import type { DiskSpace } from '../../../../../src/core/platform/ports.ts';
 import { Slabs } from '../../../../../src/core/platform/slabs.ts';
@@ -21,8 +19,6 @@ import { ERROR_CODE, KafkaError } from '../../../../../src/core/protocol/errors/
 import type { DescribeQuorumResponse } from '../../../../../src/core/protocol/messages/describe-quorum.ts';
 import type { FetchRequest, FetchResponse } from '../../../../../src/core/protocol/messages/fetch.ts';
 import type { ProduceResponse } from '../../../../../src/core/protocol/messages/produce.ts';
-import { DeadLetterIndexes } from '../../../../../src/queues/share/dead-letter-index.ts';
-import { ShareService } from '../../../../../src/queues/share/service.ts';
 import { EndUserLimiter } from '../../../../../src/core/security/end-user-limiter.ts';
 import { ANONYMOUS } from '../../../../../src/core/security/principal.ts';
 import { AccessControl } from '../../../../../src/core/server/apis/auth/access-control.ts';
@@ -38,7 +34,12 @@ import type { RequestContext } from '../../../../../src/core/server/apis/request
 import { brokerRoutes } from '../../../../../src/core/server/apis/routes.ts';
 import { SwitchArrivals } from '../../../../../src/core/server/apis/switch-arrivals.ts';
 import { DecompressionLimiter } from '../../../../../src/core/server/apis/validation/decompression-limiter.ts';
+import { EMPTY_IMAGE } from '../../../../../src/node/metadata.ts';
+import { ShareCoordinator } from '../../../../../src/queues/coordinator/coordinator.ts';
+import { DeadLetterIndexes } from '../../../../../src/queues/share/dead-letter-index.ts';
+import { ShareService } from '../../../../../src/queues/share/service.ts';
 import { SchemaValidator } from '../../../../../src/schemas/validation/schema-validator.ts';
+import { SERVED_APIS } from '../../../../support/served-apis.ts';
 import {
   FakeLog,
   FakeLogger,
@@ -46,7 +47,6 @@ import {
   fakeRandom,
   topicRecords,
 } from '../../../cluster/coordinator/support/fakes.ts';
-import { SERVED_APIS } from '../../../../support/served-apis.ts';
 
 /** A producer id with an open transaction in every partition. */
 export const KNOWN_PRODUCER = 7;

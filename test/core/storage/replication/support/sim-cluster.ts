@@ -6,7 +6,11 @@ import type {
   AlterPartitionRequest,
   AlterPartitionResponse,
 } from '../../../../../src/core/protocol/messages/alter-partition.ts';
-import { Fetch, type FetchRequest, type FetchResponse } from '../../../../../src/core/protocol/messages/fetch.ts';
+import {
+  Fetch,
+  type FetchRequest,
+  type FetchResponse,
+} from '../../../../../src/core/protocol/messages/fetch.ts';
 import { splitBatches } from '../../../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../../../src/core/protocol/records/record-batch-builder.ts';
 import { decodeRecords } from '../../../../../src/core/protocol/records/record-decoder.ts';
@@ -20,7 +24,10 @@ import type { ReserveResponse } from '../../../../../src/core/storage/replicatio
 import type { Partition } from '../../../../../src/core/storage/replication/partition.ts';
 import type { ProducedPartition } from '../../../../../src/core/storage/replication/partition-leader.ts';
 import { ReplicaManager } from '../../../../../src/core/storage/replication/replica-manager.ts';
-import type { PartitionAssignment, ReplicationLimits } from '../../../../../src/core/storage/replication/types.ts';
+import type {
+  PartitionAssignment,
+  ReplicationLimits,
+} from '../../../../../src/core/storage/replication/types.ts';
 import { PERMIT_ALL } from '../../log/support.ts';
 import { ModelController } from './model-controller.ts';
 

@@ -4,34 +4,25 @@ import type { TopicImage } from '../../core/cluster/metadata/image.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import type { Decompressor } from '../../core/protocol/codecs/decompression.ts';
+import { readBatchHeader } from '../../core/protocol/records/record-batch.ts';
+import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
+import type { Complete } from '../../core/protocol/schema.ts';
+import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
+import { outcomeOf } from '../../core/server/apis/logging/administrative-changes.ts';
+import type { DataChange } from '../../core/server/apis/logging/audit.ts';
+import type { Auditor } from '../../core/server/apis/serves.ts';
+import { parseJson } from '../jobs/job-format.ts';
+import { DELAY_HEADER, SCHEDULE_PREFIX } from '../protocol/delay-headers.ts';
+import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../protocol/job-actions.ts';
+import type { NewJob } from '../protocol/job-calls.ts';
+import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
 import {
   type CallBatch,
   type EncodedCall,
   FAILURE_MARK,
   RunJobCalls,
 } from '../protocol/messages/job-calls.ts';
-import {
-  JOB_COMMAND,
-  JOB_VERDICT,
-  type JobCommand,
-  UpdateJobs,
-} from '../protocol/messages/update-jobs.ts';
-import { DELAY_HEADER, SCHEDULE_PREFIX } from '../protocol/delay-headers.ts';
-import {
-  JOB_COMMAND_NAMES,
-  jobCallActionOf,
-  jobCommandActionOf,
-} from '../protocol/job-actions.ts';
-import type { NewJob } from '../protocol/job-calls.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
-import { readBatchHeader } from '../../core/protocol/records/record-batch.ts';
-import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
-import type { Complete } from '../../core/protocol/schema.ts';
-import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
-import { parseJson } from '../jobs/job-format.ts';
-import type { Auditor } from '../../core/server/apis/serves.ts';
-import { outcomeOf } from '../../core/server/apis/logging/administrative-changes.ts';
-import type { DataChange } from '../../core/server/apis/logging/audit.ts';
+import { JOB_COMMAND, JOB_VERDICT, type JobCommand, UpdateJobs } from '../protocol/messages/update-jobs.ts';
 
 const CALLS_DESCRIBED_MAX = 10;
 /** The call of an addition that may take the place of another job. */

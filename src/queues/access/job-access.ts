@@ -4,17 +4,17 @@ import type { TopicImage } from '../../core/cluster/metadata/image.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import type { Decompressor } from '../../core/protocol/codecs/decompression.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
-import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
-import { parseQueueTopic } from '../../core/protocol/topics/queue-names.ts';
 import { RecordBatchError, verifyBatch } from '../../core/protocol/records/record-batch.ts';
 import { DEFAULT_DECODE_LIMITS, RecordDecoder } from '../../core/protocol/records/record-decoder.ts';
-import { isAdding, mayReopen } from '../jobs/command-checks.ts';
-import type { JobStore } from '../jobs/store/job-store.ts';
-import { excessOfCommand, excessOfRecord, type WrittenRecord } from '../metadata/additions.ts';
+import { parseQueueTopic } from '../../core/protocol/topics/queue-names.ts';
 import { principalText } from '../../core/security/principal.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import type { RequestContext } from '../../core/server/apis/request-context.ts';
+import { isAdding, mayReopen } from '../jobs/command-checks.ts';
+import type { JobStore } from '../jobs/store/job-store.ts';
+import { excessOfCommand, excessOfRecord, type WrittenRecord } from '../metadata/additions.ts';
+import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
+import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 
 /** These commands decide what a stored job runs, or make it run again, in a queue that they do not name. */
 const rewritesJob = ({ type }: JobCommand): boolean =>
