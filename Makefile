@@ -33,7 +33,7 @@ shop: build ## Run a shop with an outbox and change data capture (requires Postg
 build: dist/.built ## Install the dependencies and compile to dist/
 
 check: node_modules/.installed ## Check types, lint, formatting, unused code and layer rules
-	@echo "types";   npx --no-install tsc -p tsconfig.json --noEmit --singleThreaded && npx --no-install tsc -p src/console --noEmit --singleThreaded || { echo "make check: fix the types above."; exit 1; }
+	@echo "types";   npx --no-install tsc -p tsconfig.json --noEmit --singleThreaded && npx --no-install tsc -p src/console --noEmit --singleThreaded && npx --no-install tsc -p src/core --singleThreaded || { echo "make check: fix the types above."; exit 1; }
 	@echo "lint and format"; npx --no-install biome check . || { echo "make check: 'make format' repairs most of the above; fix the rest by hand."; exit 1; }
 	@echo "unused";  npx --no-install knip --no-progress --no-config-hints || { echo "make check: delete what is listed above, or use it."; exit 1; }
 	@echo "layers, platform, planted bugs"; npx --no-install vitest run test/tidy || { echo "make check: each line above says what to use instead."; exit 1; }
@@ -55,20 +55,28 @@ clean: ## Remove dist/ and node_modules/
 
 ##@ Test
 
-# ONLY names a directory of test/, such as cluster, cluster/raft or raft. The tests in test/tidy run as part of `make check`.
-LAYERS = $(shell find test -mindepth 2 -name '*.test.ts' | cut -d/ -f2 | sort -u)
+# ONLY names a directory of test/, such as core/cluster, cluster/raft or raft. The tests in test/core need no build.
+LAYERS = $(patsubst test/%/,%,$(wildcard test/core/*/ test/*/))
 alias.broker = server/apis
-alias.http-api = server/http
+alias.http-api = http
 alias.schema = schemas/serdes
-only = $(firstword $(wildcard test/$(or $(alias.$(ONLY)),$(ONLY))/ \
-	$(foreach parent,cluster connectors integrations queues schemas server storage,test/$(parent)/$(ONLY)/)))
-tests = npx --no-install vitest run $(if $(ONLY),$(only),--exclude 'test/tidy/**')
+alias.mirror = mirrors
+alias.backup = backups
+only = $(firstword $(wildcard $(foreach parent,core/ / core/cluster/ core/server/ core/storage/ connectors/ integrations/ live/ queues/ schemas/,\
+	$(subst //,/,test/$(parent))$(or $(alias.$(ONLY)),$(ONLY))/)))
+vitest = npx --no-install vitest run
 
-test: $(if $(ONLY),layer build,build check) ## Run the checks and the test suite (ONLY=raft for one layer, SEED=7 for other random inputs)
-	@$(tests) --exclude '**/*.long.test.ts'
-
+test: $(if $(ONLY),layer $(if $(filter test/core/%,$(only)),node_modules/.installed,build),build) ## Run the checks and the quick tests (ONLY=raft for one layer, ONLY=core without features, SEED=7)
+ifdef ONLY
+	@$(if $(filter core,$(ONLY)),npx --no-install tsc -p src/core &&) $(vitest) $(only) $(if $(filter core,$(ONLY)),--mode core) --exclude '**/*.long.test.ts'
+else
+	@$(MAKE) --no-print-directory -j2 check test-quick
+endif
+test-quick test-rest: build
+	@$(vitest) --mode $(@:test-%=%)
+test-rest: ## Run the slower tests that make test leaves out, except the long ones
 test-all: $(if $(ONLY),layer build) ## Install the test tools, and run everything with new seeds and no skips (several hours; ONLY=cli for one layer)
-	@$(if $(ONLY),$(tests),.ci/run --all)
+	@$(if $(ONLY),$(vitest) $(only),.ci/run --all)
 
 dist/test/ci/main.js: build
 	@$(call bundle,test/ci/main)

@@ -25,6 +25,13 @@ export interface FileResult {
  * names a file, appends each `FileResult` to it as a line of JSON.
  */
 export class Verdict implements Reporter {
+  readonly #note: string | undefined;
+
+  /** @param note A line about the selection of files, to print after the run. */
+  constructor(note?: string) {
+    this.#note = note;
+  }
+
   onTestRunEnd(files: readonly TestModule[], unhandledErrors: readonly unknown[]): void {
     // An unhandled error belongs to no file, so repeating one must not turn the run green.
     const results = files.map((file) => ({
@@ -38,6 +45,7 @@ export class Verdict implements Reporter {
       );
     const long = results.filter(({ ms }) => ms >= SHOWN_MS_MIN).sort((a, b) => b.ms - a.ms);
     for (const { path, ms } of long) console.log(`${(ms / 60_000).toFixed(1).padStart(5)} min  ${path}`);
+    if (this.#note) console.log(this.#note);
 
     const failed = files.filter((file) => !file.ok());
     if (failed.length === 0) return;

@@ -5,8 +5,15 @@ import { type PlantedBug, plant } from './planted-bug.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-/** Bundles the simulator with one bug planted. Fails unless the text to replace occurs exactly once. */
-export async function bundleWith(bug: PlantedBug | undefined, outfile: string): Promise<void> {
+/**
+ * Bundles the simulator with one bug planted. Fails unless the text to replace occurs exactly once. `replaced` has the
+ * text of whole files by their paths.
+ */
+export async function bundleWith(
+  bug: PlantedBug | undefined,
+  outfile: string,
+  replaced: ReadonlyMap<string, string> = new Map(),
+): Promise<void> {
   let isPlanted = false;
   await build({
     entryPoints: [resolve(ROOT, 'chaos/sim/main.ts')],
@@ -17,6 +24,15 @@ export async function bundleWith(bug: PlantedBug | undefined, outfile: string): 
     packages: 'external',
     logLevel: 'silent',
     plugins: [
+      {
+        name: 'replace',
+        setup: ({ onLoad }) => {
+          for (const [file, contents] of replaced)
+            onLoad({ filter: new RegExp(`${basename(file)}$`) }, ({ path }) =>
+              path === file ? { contents, loader: 'ts' } : undefined,
+            );
+        },
+      },
       {
         name: 'plant',
         setup: ({ onLoad }) => {

@@ -46,7 +46,7 @@ await runInOrder(results.flatMap(({ repeats }) => repeats));
 
 if (RECORD) {
   const measured = results.flatMap(({ files }) => files).filter(({ failed }) => failed === 0);
-  recordDurations(Object.fromEntries(measured.map(({ path, ms }) => [path, Math.ceil(ms / 1000)])));
+  recordDurations(Object.fromEntries(measured.map(({ path, ms }) => [path, Math.ceil(ms / 100) / 10])));
 }
 process.exitCode = report() ? 0 : 1;
 progress?.remove();

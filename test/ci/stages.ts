@@ -37,6 +37,7 @@ export function shardStages(
   return {
     tests: [
       quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]),
+      ...(shard === SHARDS ? [CORE_ALONE] : []),
       ...longStages(files, names, shard, seed),
       realChaos(seed),
     ],
@@ -66,6 +67,7 @@ export function allStages(files: readonly string[], durations: Durations, seed: 
     ],
     tests: [
       ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
+      CORE_ALONE,
       ...longTests,
       realChaos(seed),
     ],
@@ -73,6 +75,8 @@ export function allStages(files: readonly string[], durations: Durations, seed: 
     alone: timeBoundedStages(files, seed),
   };
 }
+
+const CORE_ALONE: Stage = { title: 'the core without features', command: 'make test ONLY=core' };
 
 const KEPT_PLANS: Stage = {
   title: 'plans that have failed before',
@@ -84,7 +88,7 @@ function quickTests(node: number | undefined, seed?: number): Stage {
   const variables = `${node ? `NODE=${node} ` : ''}${seed ? `SEED=${seed} ` : ''}`;
   return {
     title: `quick tests${node ? ` on Node.js ${node}` : ''}`,
-    command: `${variables}.ci/elsewhere make test`,
+    command: `${variables}.ci/elsewhere make --keep-going test test-rest`,
   };
 }
 

@@ -1,6 +1,7 @@
 /** What mirrors and standbys add to the cluster metadata. */
 
 import type { MetadataFeature, MetadataImage } from '../../core/cluster/metadata/image.ts';
+import { selectsAll } from '../../core/cluster/metadata/name-patterns.ts';
 import { resolveTopic } from '../../core/cluster/metadata/resolve-topic.ts';
 import { freezes } from '../../core/cluster/metadata/sections/freezes.ts';
 import type { FetchRequest } from '../../core/protocol/messages/fetch.ts';
@@ -28,6 +29,14 @@ export const MIRROR_METADATA: MetadataFeature = {
     inheritedLineage(image, topicId) {
       const copy = image.mirrorTopics.get(topicId);
       return copy && copy.state !== MIRROR_STATE.promoted ? copy.lineage : undefined;
+    },
+    hasCopies: (image) => image.mirrorTopics.size > 0,
+    *topicsAwaitingClients(image) {
+      for (const { mirror, topics } of image.standbyCuts.values()) {
+        const patterns = image.mirrors.get(mirror)?.topicPatterns;
+        // The source of a partial standby redirects no client.
+        if (patterns && selectsAll(patterns)) yield* topics.keys();
+      }
     },
     // A standby uploads only what its cut holds, except during its first copy.
     uploadEndOffset(image, topicId, partition) {

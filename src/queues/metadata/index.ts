@@ -70,6 +70,8 @@ export const QUEUE_METADATA: MetadataFeature = {
           ]
         : [],
     keepsGroup: (image, groupId) => image.shareStates.has(groupId),
+    sharedTopicsOf: (image, groupId) => image.shareStates.get(groupId)?.keys() ?? [],
+    usesSessionAge: (image) => image.sharePartitionCount > 0,
     groupConfigFallbacks: ownerValuesOf,
     progressTopicOf: (record) =>
       record.type === 'SharePartition' || record.type === 'RemoveSharePartitions'

@@ -54,6 +54,10 @@ export interface Rules<Image> {
 
   /** True if a group has state that keeps it from expiring. */
   keepsGroup(image: Image, groupId: string): boolean;
+  /** Returns the ids of the topics in which a share group has progress. */
+  sharedTopicsOf(image: Image, groupId: string): Iterable<string>;
+  /** True if something relies on the age of a broker's session, so that a controller must confirm its own. */
+  usesSessionAge(image: Image): boolean;
   /** Returns the values that apply to a group config after those of the group and of the cluster. */
   groupConfigFallbacks(image: Image, groupId: string, name: string): SetValue[];
   /** Returns the topic in which a feature's record creates or removes the progress of a group. */
@@ -61,6 +65,10 @@ export interface Rules<Image> {
 
   /** Returns what a topic continues, if that is not stored with the topic itself. */
   inheritedLineage(image: Image, topicId: string): Lineage | undefined;
+  /** True if some topic is or was the copy of another cluster's. */
+  hasCopies(image: Image): boolean;
+  /** Returns the ids of the copies to which a planned switch would redirect clients. */
+  topicsAwaitingClients(image: Image): Iterable<string>;
   /** True while no record of a topic may be deleted. */
   holdsRecords(image: Image, topicId: string): boolean;
   /** Returns the offset from which a partition's records must not be uploaded to the remote tier. */
@@ -94,9 +102,13 @@ const CORE_RULES: Rules<unknown> = {
   afterGroupConfigs: none,
   afterQuorumLoss: none,
   keepsGroup: no,
+  sharedTopicsOf: none,
+  usesSessionAge: no,
   groupConfigFallbacks: none,
   progressTopicOf: nothing,
   inheritedLineage: nothing,
+  hasCopies: no,
+  topicsAwaitingClients: none,
   holdsRecords: no,
   uploadEndOffset: () => Number.POSITIVE_INFINITY,
   preparesAddition: no,

@@ -5,7 +5,6 @@
  */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { selectsAll } from '../../cluster/metadata/name-patterns.ts';
 import type { Clock } from '../../platform/ports.ts';
 
 /** Covers two of the default heartbeats of a classic group: one finds the old coordinator gone, and one is rejected. */
@@ -23,19 +22,14 @@ export class SwitchArrivals {
 
   onApplied(before: MetadataImage, after: MetadataImage): void {
     if (before.topicOrigins === after.topicOrigins) return;
-    for (const { mirror, topics } of before.standbyCuts.values()) {
-      const patterns = before.mirrors.get(mirror)?.topicPatterns;
-      // The source of a partial standby redirects no client.
-      if (!patterns || !selectsAll(patterns)) continue;
-      for (const topicId of topics.keys()) {
-        const lineage = after.topicOrigins.get(topicId);
-        if (!lineage || lineage === before.topicOrigins.get(topicId)) continue;
-        const isForced = Boolean(lineage.origins.at(-1)?.resumeOffsets?.length);
-        // A node that starts applies old promotions again.
-        if (isForced || this.#clock.wallMs() - lineage.restoredMs > 2 * REJOIN_MS) continue;
-        this.#topicIds.add(topicId);
-        this.#untilMs = this.#clock.monotonicMs() + REJOIN_MS;
-      }
+    for (const topicId of before.rules.topicsAwaitingClients(before)) {
+      const lineage = after.topicOrigins.get(topicId);
+      if (!lineage || lineage === before.topicOrigins.get(topicId)) continue;
+      const isForced = Boolean(lineage.origins.at(-1)?.resumeOffsets?.length);
+      // A node that starts applies old promotions again.
+      if (isForced || this.#clock.wallMs() - lineage.restoredMs > 2 * REJOIN_MS) continue;
+      this.#topicIds.add(topicId);
+      this.#untilMs = this.#clock.monotonicMs() + REJOIN_MS;
     }
   }
 

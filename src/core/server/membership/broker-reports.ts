@@ -55,9 +55,10 @@ export function createLifecycle(node: Node, parts: Parts): BrokerLifecycle {
     // first ends in a split vote.
     isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
     metadataIndex: () => store.image.index,
-    // Only share partitions depend on the session's age.
     confirmOwnController: () =>
-      raft.role === 'leader' && store.image.sharePartitionCount > 0 ? raft.confirmLeadership() : undefined,
+      raft.role === 'leader' && store.image.rules.usesSessionAge(store.image)
+        ? raft.confirmLeadership()
+        : undefined,
     corruptReplicas: () => node.replicas.corruptReplicas(),
     runId: runs.id,
     logEnds: () => node.replicas.logEnds(),

@@ -376,8 +376,11 @@ export class AccessControl {
         return topic && isNamed(topic) ? topic.name : undefined;
       },
       topicsOfShareGroup: (groupId) => {
-        const { shareStates, topics } = this.#image();
-        return Array.from(shareStates.get(groupId)?.keys() ?? [], (id) => topics.get(id)?.name ?? '');
+        const image = this.#image();
+        return Array.from(
+          image.rules.sharedTopicsOf(image, groupId),
+          (id) => image.topics.get(id)?.name ?? '',
+        );
       },
     };
   }

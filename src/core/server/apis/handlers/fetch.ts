@@ -103,7 +103,7 @@ async function read(
   const fetched = skipping ? await skipping : first;
   // A promotion ends the access of a mirror to its copy without changing an ACL.
   const mayBeRevoked =
-    access.isOutdated(from, stamp) || (admitted !== context.image() && admitted.mirrorTopics.size > 0);
+    access.isOutdated(from, stamp) || (admitted !== context.image() && admitted.rules.hasCopies(admitted));
   if (mayBeRevoked && denialOf(Fetch, context, request, from, access.authorizerIn(Fetch, request, from))) {
     release(context.slabs, fetched);
     return readPermitted(context, { ...request, maxWaitMs: 0 }, from);
