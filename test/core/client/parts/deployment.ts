@@ -140,7 +140,9 @@ export class Deployment {
   #portsOf(machine: string): ClientPorts {
     const { network: dialer, clock, timers, random } = this.world.node(machine).platform;
     const runningTime = new RunningTime(new LoopClock({ clock, timers }));
-    return { dialer, clock, timers, random, runningTime, digests: nodeDigests, logger: silentLogger };
+    const ports = { dialer, clock, timers, random, runningTime, digests: nodeDigests, logger: silentLogger };
+    // Virtual time does not wait for real files.
+    return { ...ports, stateDirectory: () => undefined };
   }
 
   #appPorts(): ClientPorts {

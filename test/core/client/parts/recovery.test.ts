@@ -22,7 +22,15 @@ async function withReaders(
   const { network: dialer, clock, timers, random } = sim.world.node('page').platform;
   const client = new OdradekClient(
     { bootstrap: sim.cluster.bootstrap, edition, sasl: { username: 'app', password } },
-    { dialer, clock, timers, random, digests: nodeDigests, logger: silentLogger },
+    {
+      dialer,
+      clock,
+      timers,
+      random,
+      digests: nodeDigests,
+      logger: silentLogger,
+      stateDirectory: () => undefined,
+    },
   );
   const consumer = client.consumer({ group: 'g', value: json(), ...options });
   consumer.subscribe('t');

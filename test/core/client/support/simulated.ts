@@ -59,6 +59,8 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
         clock,
         timers,
         random,
+        // Virtual time does not wait for real files.
+        stateDirectory: () => undefined,
         logger,
         onPageState: page.onState,
         runningTime: new RunningTime(new LoopClock({ clock, timers })),
