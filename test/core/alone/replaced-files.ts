@@ -1,11 +1,11 @@
 import { resolve } from 'node:path';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
+const NO_FEATURES = "export * from '../../test/core/alone/no-features.ts';";
 
-/** Maps each file that lists the features of the shipped node to the text of one that lists none. */
-export const WITHOUT_FEATURES = new Map(
-  ['features', 'metadata'].map((name) => [
-    resolve(ROOT, `src/node/${name}.ts`),
-    "export * from '../../test/core/alone/no-features.ts';",
-  ]),
-);
+/** Maps each file that gives a node its features to the text of one that gives it none. */
+export const WITHOUT_FEATURES = new Map([
+  [resolve(ROOT, 'src/node/features.ts'), NO_FEATURES],
+  [resolve(ROOT, 'src/node/metadata.ts'), NO_FEATURES],
+  [resolve(ROOT, 'src/schemas/registry/serve.ts'), 'export const serveRegistry = async () => undefined;'],
+]);
