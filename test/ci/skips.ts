@@ -12,7 +12,7 @@ interface AllowedSkip {
 
 export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   {
-    file: 'test/core/server/listener-security.test.ts',
+    file: 'test/node/listener-security.test.ts',
     name: 'needs ::1',
     reason: 'containers often have no IPv6 loopback address',
   },

@@ -8,7 +8,7 @@ import { countResults, judgeStage, runStage } from './stage.ts';
 const file = (path: string, skipped: string[]) => ({ path, ms: 1, passed: 3, failed: 0, skipped });
 
 test('a skipped test fails unless it is listed', () => {
-  const path = 'test/core/server/listener-security.test.ts';
+  const path = 'test/node/listener-security.test.ts';
   const counts = countResults([file(path, ['an address (needs ::1)', 'TLS (needs openssl)'])], '', true);
   expect(counts).toMatchObject({ passed: 3, failed: 1, skipped: 1 });
   expect(counts.notes).toEqual([
@@ -18,7 +18,7 @@ test('a skipped test fails unless it is listed', () => {
 });
 
 test('a run of everything allows no skip', () => {
-  const skipped = file('test/core/server/listener-security.test.ts', ['an address (needs ::1)']);
+  const skipped = file('test/node/listener-security.test.ts', ['an address (needs ::1)']);
   expect(countResults([skipped], '', true, false)).toMatchObject({ failed: 1, skipped: 0 });
 });
 

@@ -29,7 +29,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: 'if (false)',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/client/late-requests.test.ts', title: 'a deletion behind a handshake' },
+    test: { file: 'test/queues/client/late-requests.test.ts', title: 'a deletion behind a handshake' },
   },
   {
     name: 'requests: a lagging node reports a missing topic',
@@ -40,7 +40,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     scenario: 'scripted',
     seedsMax: 1,
     test: {
-      file: 'test/core/server/lagging-node.test.ts',
+      file: 'test/node/lagging-node.test.ts',
       title: 'without a quorum, nothing is reported as missing',
     },
   },
@@ -62,7 +62,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: 'true',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/client/connections.test.ts', title: 'a tunnel bypasses another cluster' },
+    test: { file: 'test/queues/client/connections.test.ts', title: 'a tunnel bypasses another cluster' },
   },
   {
     name: 'connections: a new node is not announced',
@@ -72,7 +72,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: 'if (false)',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/client/connections.test.ts', title: 'an idle client learns of a node' },
+    test: { file: 'test/queues/client/connections.test.ts', title: 'an idle client learns of a node' },
   },
   {
     name: 'connections: no probe after a freeze',
@@ -83,7 +83,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     scenario: 'scripted',
     seedsMax: 1,
     test: {
-      file: 'test/core/client/connections.test.ts',
+      file: 'test/queues/client/connections.test.ts',
       title: 'a process that was frozen',
       trips: 'may still be written',
     },
@@ -97,7 +97,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     scenario: 'scripted',
     seedsMax: 1,
     test: {
-      file: 'test/core/client/connections.test.ts',
+      file: 'test/queues/client/connections.test.ts',
       title: 'a client reads its own admin changes',
       trips: 'to deep equally contain',
     },
@@ -110,6 +110,6 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: 'false && direct',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/client/connections.test.ts', title: 'a client stays with its cluster' },
+    test: { file: 'test/queues/client/connections.test.ts', title: 'a client stays with its cluster' },
   },
 ];

@@ -108,7 +108,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: 'if (isCatchingUp && lastOffset < 0) this.retention',
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/server/erasure-readers.test.ts', title: 'keeps the age of what it copies' },
+    test: { file: 'test/backups/server/erasure-readers.test.ts', title: 'keeps the age of what it copies' },
   },
   {
     name: 'erasure: a restart resets the clock',
