@@ -1,7 +1,7 @@
 /**
  * The subscriptions layer pushes records to readers. A reader at the end of a partition is live: `tails.ts` reads
  * new records once, and `feed.ts` fans them out. Any other reader has a cursor, which `replay.ts` serves from the
- * log, or `lookups.ts` through the key index. The layer knows nothing of sockets, principals or quotas; `server/apis/subscribers.ts` adds them.
+ * log, or `lookups.ts` through the key index. The layer knows nothing of sockets, principals or quotas; `handlers/subscribers.ts` adds them.
  */
 
 import type { TopicImage } from '../../core/cluster/metadata/image.ts';

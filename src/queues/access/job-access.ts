@@ -66,7 +66,7 @@ export class JobAccess {
     return this.#denial(topic, this.#context.access.explain(this.#from, 'write', 'topic', topic, detail));
   }
 
-  /** `excess` is a result of `security/additions.ts`. */
+  /** `excess` is a result of `metadata/additions.ts`. */
   ofExcess(excess: string | undefined): KafkaError | undefined {
     if (excess === undefined) return undefined;
     const { queue } = parseQueueTopic(this.#topic);

@@ -1,6 +1,6 @@
 /**
  * The requests that an operation sends and the log bytes that it makes a node read, at two sizes. This is the countable
- * part of `make bench ONLY=growth`. `queue/lookup-costs.test.ts` and `queue/many-queues.test.ts` have further cases.
+ * part of `make bench ONLY=growth`. `queues/client/lookup-costs.test.ts` and `queues/client/many-queues.test.ts` have further cases.
  */
 
 import { afterEach, expect, test, vi } from 'vitest';

@@ -1,4 +1,4 @@
-/** The dead letters of one queue, with deserialized values. The work is done in `admin/queues/`. */
+/** The dead letters of one queue, with deserialized values. The work is done in `admin/`. */
 
 import type { Admin } from '../../../client/admin/admin.ts';
 import type { Deserializer } from '../../../core/client/serde.ts';

@@ -25,7 +25,7 @@ export const offsetRange = { firstOffset: int64(), lastOffset: int64() };
 /** Consecutive records with the same durable delivery state. */
 export const shareRange = struct({
   ...offsetRange,
-  /** One of `RANGE_STATE` in `cluster/metadata/share-ranges.ts`. */
+  /** One of `RANGE_STATE` in `metadata/share-ranges.ts`. */
   state: int8(),
   deliveryCount: int16(),
   /** The wall-clock time before which the records are not delivered again, or 0. */
@@ -36,7 +36,7 @@ export const shareRange = struct({
   holder: string().nullable().optional().sinceProtocol(LEASES),
   /** True if a member chose `retryAtMs`, so the group's longest backoff does not limit it. */
   isPostponed: bool().optional().sinceProtocol(LEASES),
-  /** Marks some records of an available range as finished. `cluster/metadata/packed-ranges.ts` has the format. */
+  /** Marks some records of an available range as finished. `metadata/packed-ranges.ts` has the format. */
   finishedBits: string().nullable().optional().sinceProtocol(FEATURE_LEVEL.keyFairness),
 });
 

@@ -335,7 +335,7 @@ export class AccessControl {
     };
   }
 
-  /** True if only the role `adder` lets the caller write a topic. `security/additions.ts` must then check the write. */
+  /** True if only the role `adder` lets the caller write a topic. Its feature must then check the write. */
   onlyAdds(from: RequestContext, topic: string): boolean {
     if (!this.#options.acls) return false;
     const roles = this.#currentRoles();
