@@ -33,7 +33,7 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
     row: COMMON.row,
     scenario: 'scripted',
     seedsMax: 1,
-    test: { file: 'test/core/server/console-sessions.test.ts', title: 'has not seen a session yet' },
+    test: { file: 'test/node/console-sessions.test.ts', title: 'has not seen a session yet' },
   },
   {
     name: 'nodes known by their names alone',

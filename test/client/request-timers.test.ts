@@ -1,7 +1,7 @@
 /** The timers that a steady stream of requests sets on three nodes and in their clients. */
 
 import { expect, test, vi } from 'vitest';
-import { range, simulatedQueue } from '../../queues/client/simulated-queue.ts';
+import { range, simulatedQueue } from '../queues/client/simulated-queue.ts';
 
 const REQUESTS = 100;
 

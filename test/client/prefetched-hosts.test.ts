@@ -1,8 +1,8 @@
 /** A client looks up all nodes in advance, so that it can fail over while the name server is down. */
 import { promises as dns } from 'node:dns';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Odradek } from '../../../src/client/node.ts';
-import { startCluster } from '../../../src/testing/index.ts';
+import { Odradek } from '../../src/client/node.ts';
+import { startCluster } from '../../src/testing/index.ts';
 
 const HOSTS = ['a.invalid', 'b.invalid', 'c.invalid'];
 

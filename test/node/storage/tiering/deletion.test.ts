@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { range, tieredTopic } from './tiered-topic.ts';
+import { range, tieredTopic } from '../../../core/storage/tiering/tiered-topic.ts';
 
 test('retention by size counts records in both tiers once, on a new leader too (KAFKA-20732)', async () => {
   const t = await tieredTopic(3, { 'local.retention.bytes': '-2', 'retention.bytes': '21000' });

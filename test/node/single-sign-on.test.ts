@@ -2,9 +2,9 @@
 
 import { exportSPKI, generateKeyPair } from 'jose';
 import { expect, onTestFinished, test } from 'vitest';
-import { startCluster } from '../../../src/testing/index.ts';
-import { CLIENT, startProvider } from '../../console/support/provider.ts';
-import { owner, security } from './support/owner.ts';
+import { startCluster } from '../../src/testing/index.ts';
+import { CLIENT, startProvider } from '../console/support/provider.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 
 /** It is never requested. */
 const redirectUri = 'https://console.invalid/';

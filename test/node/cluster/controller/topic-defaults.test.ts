@@ -4,7 +4,7 @@ import { CONFIG_SOURCE } from '../../../../src/core/cluster/metadata/topic-confi
 import { FEATURE_LEVEL } from '../../../../src/core/protocol/feature-levels.ts';
 import { AlterConfigs } from '../../../../src/core/protocol/messages/alter-configs.ts';
 import { CreatePartitions } from '../../../../src/core/protocol/messages/create-partitions.ts';
-import { Harness, type TestBroker } from './support/harness.ts';
+import { Harness, type TestBroker } from '../../../core/cluster/controller/support/harness.ts';
 
 const MIN_ISR = 'min.insync.replicas';
 const UNCLEAN = 'unclean.leader.election.enable';

@@ -1,29 +1,29 @@
 /** Console sessions, as their clients see them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Odradek } from '../../../src/client/node.ts';
-import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
-import { encodeSnapshot } from '../../../src/core/cluster/metadata/snapshot.ts';
-import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
-import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
-import { nodeClock } from '../../../src/core/platform/time/clock.ts';
-import { nodeTimers } from '../../../src/core/platform/time/timers.ts';
-import { scramCredential, toBase64 } from '../../../src/core/protocol/access/scram.ts';
-import type { Api } from '../../../src/core/protocol/api.ts';
+import type { Odradek } from '../../src/client/node.ts';
+import { silentLogger } from '../../src/core/client/cluster/rpc.ts';
+import { encodeSnapshot } from '../../src/core/cluster/metadata/snapshot.ts';
+import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
+import { nodeRandom } from '../../src/core/platform/crypto/random.ts';
+import { nodeClock } from '../../src/core/platform/time/clock.ts';
+import { nodeTimers } from '../../src/core/platform/time/timers.ts';
+import { scramCredential, toBase64 } from '../../src/core/protocol/access/scram.ts';
+import type { Api } from '../../src/core/protocol/api.ts';
 import {
   CreateConsoleSession,
   EndConsoleSession,
   sessionPassword,
-} from '../../../src/core/protocol/messages/console-sessions.ts';
-import { Authenticator } from '../../../src/core/server/apis/auth/authenticator.ts';
+} from '../../src/core/protocol/messages/console-sessions.ts';
+import { Authenticator } from '../../src/core/server/apis/auth/authenticator.ts';
 import {
   ConsoleSessions,
   SESSIONS_PER_MINUTE_MAX,
-} from '../../../src/core/server/apis/auth/console-sessions.ts';
-import { senderOf } from '../../../src/core/server/apis/auth/http-access.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { oauthBearer, originOf, tokenOf } from '../../http/support.ts';
-import { owner, security } from './support/owner.ts';
+} from '../../src/core/server/apis/auth/console-sessions.ts';
+import { senderOf } from '../../src/core/server/apis/auth/http-access.ts';
+import { startCluster, type TestCluster } from '../../src/testing/index.ts';
+import { oauthBearer, originOf, tokenOf } from '../http/support.ts';
+import { owner, security } from '../core/server/support/owner.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {

@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Timers } from '../../../src/core/platform/ports.ts';
-import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
-import { TokenUncheckedError } from '../../../src/core/security/tokens.ts';
-import { issuerKeys } from '../../../src/core/transport/http/issuer-keys.ts';
-import { startCluster } from '../../../src/testing/index.ts';
-import { kafkaLogin, RawClient } from './support/end-users.ts';
-import { AUDIENCE, Issuer } from './support/issuer.ts';
-import { KafkaPeer } from './support/kafka-peer.ts';
-import { security } from './support/owner.ts';
+import type { Timers } from '../../src/core/platform/ports.ts';
+import { ApiVersions } from '../../src/core/protocol/messages/api-versions.ts';
+import { TokenUncheckedError } from '../../src/core/security/tokens.ts';
+import { issuerKeys } from '../../src/core/transport/http/issuer-keys.ts';
+import { startCluster } from '../../src/testing/index.ts';
+import { kafkaLogin, RawClient } from '../core/server/support/end-users.ts';
+import { AUDIENCE, Issuer } from '../core/server/support/issuer.ts';
+import { KafkaPeer } from '../core/server/support/kafka-peer.ts';
+import { security } from '../core/server/support/owner.ts';
 
 /** Starts an issuer, and an endpoint that serves its keys unless `fault` responds instead. */
 async function faultyIssuer() {

@@ -1,8 +1,8 @@
 /** A `for await` loop skips most of its steps while only pushed records arrive. Anything else must still reach it. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Fetcher } from '../../../src/core/client/consumer/fetcher.ts';
-import { string } from '../../../src/core/client/serde.ts';
-import { simulated } from './support/simulated.ts';
+import { Fetcher } from '../../src/core/client/consumer/fetcher.ts';
+import { string } from '../../src/core/client/serde.ts';
+import { simulated } from '../core/client/support/simulated.ts';
 
 const topic = 'events';
 const partition = { topic, partition: 0 };

@@ -4,10 +4,10 @@
  */
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { string } from '../../../src/client/index.ts';
-import { NodeLinks } from '../../../src/core/client/cluster/node-links.ts';
-import { PartitionLog } from '../../../src/core/storage/log/partition-log.ts';
-import { range, simulatedQueue } from '../../queues/client/simulated-queue.ts';
+import { string } from '../../src/client/index.ts';
+import { NodeLinks } from '../../src/core/client/cluster/node-links.ts';
+import { PartitionLog } from '../../src/core/storage/log/partition-log.ts';
+import { range, simulatedQueue } from '../queues/client/simulated-queue.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

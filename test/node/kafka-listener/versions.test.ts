@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { decodeKafkaResponse } from '../../../../src/core/protocol/encoding/kafka-codec.ts';
-import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
-import { ApiVersions } from '../../../../src/core/protocol/messages/api-versions.ts';
-import { Metadata } from '../../../../src/core/protocol/messages/metadata.ts';
-import { header, hello, kafkaListener } from '../support/kafka-listener.ts';
+import { decodeKafkaResponse } from '../../../src/core/protocol/encoding/kafka-codec.ts';
+import { ERROR_CODE } from '../../../src/core/protocol/errors/errors.ts';
+import { ApiVersions } from '../../../src/core/protocol/messages/api-versions.ts';
+import { Metadata } from '../../../src/core/protocol/messages/metadata.ts';
+import { header, hello, kafkaListener } from '../../core/server/support/kafka-listener.ts';
 
 const { peer } = kafkaListener();
 
