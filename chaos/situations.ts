@@ -97,6 +97,8 @@ export class Situations implements Invariant {
 
   attach(_: ClusterNode, node: OdradekNode): void {
     this.#note(`start after ${node.logs.cleanShutdown ? 'a clean' : 'an unclean'} stop`);
+    // A node of the core alone has no subscriptions.
+    if (!node.subscribers) return;
     const subscribe = node.subscribers.subscribe.bind(node.subscribers);
     node.subscribers.subscribe = async (from, request) => {
       const response = await subscribe(from, request);

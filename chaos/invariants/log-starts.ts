@@ -148,7 +148,8 @@ export class LogStarts implements Invariant {
 
 /** A standby's copy starts where its source does, and gets the offsets that justify this only with its first cut. */
 export function awaitsCut({ mirrorTopics, standbyCuts }: MetadataImage, topicId: string): boolean {
-  const cut = standbyCuts.get(mirrorTopics.get(topicId)?.mirror ?? '');
+  // The image of the core alone has no cuts.
+  const cut = standbyCuts?.get(mirrorTopics.get(topicId)?.mirror ?? '');
   return cut !== undefined && !cut.topics.has(topicId);
 }
 

@@ -7,9 +7,9 @@ import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
 import { commandRecord } from '../../src/queues/protocol/job-tracking.ts';
 import { JOB_COMMAND } from '../../src/queues/protocol/messages/update-jobs.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { owner, security } from '../core/server/support/owner.ts';
 import { STEADY_LIMITS, untilApplied } from '../core/server/support/steady-cluster.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 const PAYLOAD = 'the payload';
 const sasl = { username: 'admin', password: 'her password' };

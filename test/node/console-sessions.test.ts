@@ -22,8 +22,8 @@ import {
 } from '../../src/core/server/apis/auth/console-sessions.ts';
 import { senderOf } from '../../src/core/server/apis/auth/http-access.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { oauthBearer, originOf, tokenOf } from '../http/support.ts';
 import { owner, security } from '../core/server/support/owner.ts';
+import { oauthBearer, originOf, tokenOf } from '../http/support.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {

@@ -4,8 +4,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { string } from '../../src/client/node.ts';
 import { odradekBackend } from '../../src/integrations/bullmq/index.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { owner, security } from '../core/server/support/owner.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 const EXCEPTION = 'http://billing.internal?key=hunter2';
 const INTERNAL = /hunter2|earlierError|"(lease|lock|worker|partition|order)\\?":[^0]/;

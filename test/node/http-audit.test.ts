@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { owner, security } from '../core/server/support/owner.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 test('denied HTTP requests and changes of the registry are in the audit trail', async () => {
   const { logger, lines } = recordingLogger();

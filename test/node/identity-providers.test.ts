@@ -6,9 +6,9 @@ import { decodeJwt, SignJWT } from 'jose';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { CLIENT, listen } from '../console/support/provider.ts';
-import { originOf } from '../http/support.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { owner, security } from '../core/server/support/owner.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
+import { originOf } from '../http/support.ts';
 
 const SECRET = 'signs the tokens of the mock provider';
 const nowSeconds = () => Math.floor(Date.now() / 1000);

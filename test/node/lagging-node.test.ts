@@ -9,8 +9,8 @@ import { cursorText } from '../../src/http/cursor.ts';
 import { registryErrors } from '../../src/schemas/registry/errors.ts';
 import { SchemasTopic } from '../../src/schemas/registry/schemas-topic.ts';
 import { startCluster } from '../../src/testing/index.ts';
-import { originOf } from '../http/support.ts';
 import { simulated } from '../core/client/support/simulated.ts';
+import { originOf } from '../http/support.ts';
 
 test('without a quorum, nothing is reported as missing over HTTP', async () => {
   await using cluster = await startCluster({ nodes: 3, topics: [{ name: 't', partitions: 1 }] });

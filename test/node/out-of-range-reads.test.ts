@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { errorDefinition } from '../../src/core/protocol/errors/errors.ts';
 import { FROM } from '../../src/core/protocol/messages/subscribe.ts';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
-import { simulated, TOPIC } from '../live/subscriptions/support.ts';
 import { fetchRequest } from '../core/storage/replication/support/sim-cluster.ts';
+import { simulated, TOPIC } from '../live/subscriptions/support.ts';
 
 const PARTITIONS = 12;
 

@@ -9,8 +9,8 @@ import { connect as connectTls } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { makeCertificate } from '../../src/cli/cluster/certificates.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { security } from '../core/server/support/owner.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 

@@ -18,8 +18,8 @@ import { RpcClient } from '../../src/core/transport/rpc/rpc-client.ts';
 import { TlsIdentity } from '../../src/core/transport/tcp/tls.ts';
 import { WsDialer } from '../../src/core/transport/websocket/ws-dialer.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 import { KafkaPeer } from '../core/server/support/kafka-peer.ts';
+import { recordingLogger } from '../core/transport/support/recording-logger.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 

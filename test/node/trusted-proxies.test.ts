@@ -8,11 +8,11 @@ import { ERROR_CODE } from '../../src/core/protocol/errors/errors.ts';
 import { Metadata } from '../../src/core/protocol/messages/metadata.ts';
 import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import { nodeConfig } from '../../src/core/server/config/config-check.ts';
-import { hasOpenssl, testCertificate } from '../core/transport/support/certificates.ts';
-import { proxyV2 } from '../core/transport/support/proxy-v2.ts';
 import { kafkaLogin, NOTES, RawClient, startForEndUsers, tokenOf } from '../core/server/support/end-users.ts';
 import { metadataOf } from '../core/server/support/kafka-listener.ts';
 import { KafkaPeer } from '../core/server/support/kafka-peer.ts';
+import { hasOpenssl, testCertificate } from '../core/transport/support/certificates.ts';
+import { proxyV2 } from '../core/transport/support/proxy-v2.ts';
 
 const security = { trustedProxies: ['127.0.0.1'] };
 const forwarded = (address: string, proto = 'https') => ({

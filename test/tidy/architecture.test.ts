@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { sources } from './sources.ts';
 
 const page = readFileSync(new URL('../../docs/internals/architecture.md', import.meta.url), 'utf8');
-const known = new Set(sources().map(({ path }) => path));
+const known = new Set([...sources(), ...sources('test')].map(({ path }) => path));
 const missingIn = (text: string) =>
   [...text.matchAll(/`([a-z-]+\/[a-z/-]+\.ts)`/g)].flatMap(([, name]) =>
-    known.has(`src/${name}`) ? [] : [name],
+    known.has(`src/${name}`) || known.has(name) ? [] : [name],
   );
 
 test('every file that the architecture page names exists', () => {

@@ -14,6 +14,7 @@ import {
 import { autoCreateTopics, deniedForCreation } from '../../core/server/apis/auto-creation.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import type { RequestContext } from '../../core/server/apis/request-context.ts';
+import type { JobAccess } from '../access/job-access.ts';
 import { failureText } from '../jobs/claims/claim-table.ts';
 import { parseJson } from '../jobs/job-format.ts';
 import { excessOfJobs, withKeptMin } from '../metadata/additions.ts';
@@ -32,7 +33,6 @@ import {
   FAILURE_MARK,
   RunJobCalls,
 } from '../protocol/messages/job-calls.ts';
-import type { JobAccess } from '../access/job-access.ts';
 
 type Response = ResponseOf<typeof RunJobCalls>;
 

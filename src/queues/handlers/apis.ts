@@ -3,6 +3,7 @@
 import type { RequestOf } from '../../core/protocol/api.ts';
 import type { Complete } from '../../core/protocol/schema.ts';
 import type { ServedApi } from '../../core/server/apis/serves.ts';
+import { jobAuditorOf } from '../access/job-changes.ts';
 import type { JobChange } from '../protocol/job-calls.ts';
 import { callBytesOf, RunJobCalls } from '../protocol/messages/job-calls.ts';
 import type { ShareFetchRequest } from '../protocol/messages/share-fetch.ts';
@@ -10,7 +11,6 @@ import { addedBytesOf, JOB_COMMAND, UpdateJobs } from '../protocol/messages/upda
 import { listDelayedRecords, promoteDelayedRecords } from './delayed-records.ts';
 import { describeQueueParts } from './describe-queue-parts.ts';
 import { queryJobs, runJobCalls } from './job-calls.ts';
-import { jobAuditorOf } from '../access/job-changes.ts';
 import {
   countRecords,
   describeDelayTopic,

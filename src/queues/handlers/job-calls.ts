@@ -5,12 +5,12 @@ import { denialOf, revocationOf } from '../../core/server/apis/auth/access-contr
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { closeCallbacks } from '../../core/server/apis/request-context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { JobAccess } from '../access/job-access.ts';
 import type { CheckQueue } from '../jobs/claims/changes.ts';
 import { type ClaimService, onlyRenews } from '../jobs/claims/claim-service.ts';
 import { statusTopicOf as statusTopicName } from '../protocol/job-tracking.ts';
 import { type CallBatch, callBytesOf, QueryJobs, RunJobCalls } from '../protocol/messages/job-calls.ts';
 import { runAdderCalls } from './adder-calls.ts';
-import { JobAccess } from '../access/job-access.ts';
 import { statusTopicOf } from './tracked-jobs.ts';
 
 /** The size of a small job in a call, from which their number is estimated before the calls are parsed. */

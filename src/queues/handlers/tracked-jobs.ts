@@ -6,6 +6,7 @@ import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.
 import { denialOf } from '../../core/server/apis/auth/access-control.ts';
 import type { BrokerContext } from '../../core/server/apis/context.ts';
 import { serves } from '../../core/server/apis/serves.ts';
+import { JobAccess } from '../access/job-access.ts';
 import { addedBytesMax } from '../jobs/claims/adding.ts';
 import { oldestAgeMs } from '../jobs/claims/statistics.ts';
 import { countOf, pageOf } from '../jobs/claims/tracked-commands.ts';
@@ -13,7 +14,6 @@ import type { ReadJobs } from '../jobs/tracker.ts';
 import { rejection } from '../jobs/verdicts.ts';
 import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../protocol/messages/list-jobs.ts';
 import { JOB_VERDICT, type JobResult, UpdateJobs } from '../protocol/messages/update-jobs.ts';
-import { JobAccess } from '../access/job-access.ts';
 
 export const updateJobs = serves(UpdateJobs, async (context, request, from) => {
   const { image, catchUp, jobs } = context;

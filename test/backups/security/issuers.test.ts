@@ -13,11 +13,11 @@ import { parsePrincipal, quotaUserOf, storedPrincipal } from '../../../src/core/
 import { unmatchedReason } from '../../../src/core/security/unmatched-acls.ts';
 import { configSchema } from '../../../src/core/server/config/config.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
-import { http, oauthBearer, originOf, tokenOf } from '../../http/support.ts';
 import { RawClient } from '../../core/server/support/end-users.ts';
 import { owner, security } from '../../core/server/support/owner.ts';
 import { MemoryObjectStore } from '../../core/storage/object-store/memory-store.ts';
 import { recordingLogger } from '../../core/transport/support/recording-logger.ts';
+import { http, oauthBearer, originOf, tokenOf } from '../../http/support.ts';
 
 const secretOf = (name: string) => name.padEnd(32, '.');
 const issuer = (name: string) => ({

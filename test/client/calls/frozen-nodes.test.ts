@@ -2,9 +2,9 @@ import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
 import { string } from '../../../src/client/index.ts';
 import { streams } from '../../../src/streams/app.ts';
-import { range } from '../../queues/client/simulated-queue.ts';
 import { CALLS, RECORD } from '../../core/client/calls/calls.ts';
 import { openParts, simulatedCalls } from '../../core/client/calls/parts.ts';
+import { range } from '../../queues/client/simulated-queue.ts';
 
 const OWN_OUTCOMES: Readonly<Record<string, string>> = {
   'TransactionalProducer.commit': 'TRANSACTION_UNFINISHED',

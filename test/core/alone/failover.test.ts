@@ -1,12 +1,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 import { createCoreClient } from '../../../src/core/client/core-node.ts';
 import { string } from '../../../src/core/client/serde.ts';
-import { holdPorts } from '../../../src/testing/node-sockets.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
 const NODE = resolve('node_modules/.cache/odradek/core-node.mjs');
@@ -28,13 +28,17 @@ async function bundle(entry: string, outfile?: string) {
 }
 
 async function startNodes() {
-  const held = await holdPorts('127.0.0.1', [0, 0, 0]);
-  const voters = held.map(({ port }, at) => `${IDS[at]}@127.0.0.1:${port}`);
+  const held = IDS.map(() => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(held.map((server) => once(server, 'listening')));
+  const ports = held.map((server) => (server.address() as AddressInfo).port);
+  const voters = ports.map((port, at) => `${IDS[at]}@127.0.0.1:${port}`);
   const dir = scratchDirectory('odradek-core-');
-  await Promise.all(held.map(({ server }) => once(server.close(), 'close')));
+  await Promise.all(held.map((server) => once(server.close(), 'close')));
   const nodes = IDS.map((nodeId, at) => {
-    const config = { nodeId, port: held[at]?.port, voters, dataDir: `${dir}/${nodeId}`, logLevel: 'error' };
-    const child = spawn(process.execPath, [NODE, JSON.stringify(config)], { stdio: 'inherit' });
+    const config = { nodeId, port: ports[at], voters, dataDir: `${dir}/${nodeId}`, logLevel: 'error' };
+    const child = spawn(process.execPath, [NODE, JSON.stringify(config)], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
     const exited = once(child, 'exit');
     return () => {
       child.kill('SIGKILL');
@@ -46,7 +50,7 @@ async function startNodes() {
     rmSync(dir, { recursive: true });
   });
   return {
-    bootstrap: held.map(({ port }) => `ws://127.0.0.1:${port}`),
+    bootstrap: ports.map((port) => `ws://127.0.0.1:${port}`),
     kill: (id: number) => nodes[id - 1]?.(),
   };
 }
@@ -76,5 +80,6 @@ test('nodes and a client of the core alone keep every record once when the leade
   await consumer.subscribe('flights');
   const read = [];
   while (read.length < values.length) for (const { value } of await consumer.poll()) read.push(value);
+  await consumer.commitSync();
   expect(read).toEqual(values);
 });

@@ -5,8 +5,14 @@ import { GroupCoordinator } from '../../../src/core/cluster/coordinator/coordina
 import { TransactionCoordinator } from '../../../src/core/cluster/coordinator/transactions/coordinator.ts';
 import { StandbyCoordinator } from '../../../src/mirrors/coordinator/coordinator.ts';
 import { isHolding } from '../../../src/mirrors/metadata/sections/standbys.ts';
+import {
+  FakeLog,
+  FakeLogger,
+  FakeTime,
+  fakeRandom,
+  topicRecords,
+} from '../../core/cluster/coordinator/support/fakes.ts';
 import { AgreedClock, DAY_MS, START_MS, YEAR_MS } from '../../core/platform/support/agreed-clock.ts';
-import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../../core/cluster/coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const PERIOD_MS = 20_000;

@@ -7,8 +7,8 @@ import { Fetch } from '../../../src/core/protocol/messages/fetch.ts';
 import { OffsetFetch } from '../../../src/core/protocol/messages/offset-fetch.ts';
 import type { Schema } from '../../../src/core/protocol/schema.ts';
 import { deduplicated } from '../../../src/core/server/apis/repeated-names.ts';
-import { SERVED_APIS } from '../../support/served-apis.ts';
 import { CLIENT, world } from '../../core/server/apis/support/fake-broker.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 
 /** APIs whose results match request items by position. Each item is data or a change, not a name. */
 const BY_POSITION = ['CreateAcls', 'DeleteAcls', 'LeaveGroup', 'Produce', 'WriteTxnMarkers'];

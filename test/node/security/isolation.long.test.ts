@@ -11,8 +11,6 @@ import { OPERATIONS } from '../../../src/http/operations.ts';
 import { ListShareKeys } from '../../../src/queues/protocol/messages/list-share-keys.ts';
 import { ShareFetch } from '../../../src/queues/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../../src/queues/protocol/messages/share-group-heartbeat.ts';
-import { EXISTING } from '../../fuzz/harness/target.ts';
-import { originOf, tokenOf } from '../../http/support.ts';
 import { APIS, aimedRequest, carriesBytes } from '../../core/security/isolation/api-requests.ts';
 import { Prober, pathOf } from '../../core/security/isolation/prober.ts';
 import { Transcript } from '../../core/security/isolation/transcript.ts';
@@ -28,6 +26,8 @@ import {
   USERS,
   World,
 } from '../../core/security/isolation/world.ts';
+import { EXISTING } from '../../fuzz/harness/target.ts';
+import { originOf, tokenOf } from '../../http/support.ts';
 
 /** The APIs whose responses have bytes that never come from a topic. Any other such API must be shown to return records. */
 const WITHOUT_RECORDS = [

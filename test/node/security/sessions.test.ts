@@ -17,11 +17,11 @@ import { SaslAuthenticate } from '../../../src/core/protocol/messages/sasl-authe
 import { SaslHandshake } from '../../../src/core/protocol/messages/sasl-handshake.ts';
 import { ScramClient } from '../../../src/core/security/scram-client.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
-import { follow, http, originOf } from '../../http/support.ts';
 import { RawClient } from '../../core/server/support/end-users.ts';
 import { KafkaPeer } from '../../core/server/support/kafka-peer.ts';
 import { owner, security } from '../../core/server/support/owner.ts';
 import { recordingLogger } from '../../core/transport/support/recording-logger.ts';
+import { follow, http, originOf } from '../../http/support.ts';
 
 const basic = (password: string) => ({ authorization: `Basic ${btoa(`admin:${password}`)}` });
 const isServed = (raw: RawClient) =>

@@ -3,8 +3,8 @@
 import '../../../src/core/client/consumer/run/runner.ts';
 import { describe, expect, test } from 'vitest';
 import { string } from '../../../src/core/client/serde.ts';
-import { never, simulatedQueue } from './simulated-queue.ts';
 import { IN, NEVER, range, scene, sorted } from '../../core/client/consumer/scene.ts';
+import { never, simulatedQueue } from './simulated-queue.ts';
 
 /** No periodic commit happens during a test. */
 const RARELY = { autoCommitIntervalMs: 3_000_000 };

@@ -1,9 +1,6 @@
 import { expect, test } from 'vitest';
 import { GROUP_LIMITS, withGroupConfigs } from '../../../src/core/cluster/coordinator/limits.ts';
-import {
-  groupConfigsConflict,
-  parseStreamsConfig,
-} from '../../../src/core/cluster/metadata/group-config.ts';
+import { groupConfigsConflict, parseStreamsConfig } from '../../../src/core/cluster/metadata/group-config.ts';
 import { settingsOf } from '../../../src/core/cluster/metadata/group-settings.ts';
 import type { MetadataRecord } from '../../../src/core/cluster/metadata/records.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';

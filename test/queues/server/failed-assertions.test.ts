@@ -19,12 +19,12 @@ import { RpcClient } from '../../../src/core/transport/rpc/rpc-client.ts';
 import { JobTable } from '../../../src/queues/jobs/job-table.ts';
 import { DueTable } from '../../../src/queues/scheduler/due-table.ts';
 import { ShareWindow } from '../../../src/queues/share/window.ts';
+import { simulated } from '../../core/client/support/simulated.ts';
+import { batch, fetchOf } from '../../core/server/support/kafka-listener.ts';
+import { recordingLogger } from '../../core/transport/support/recording-logger.ts';
 import { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { requestOf } from '../../fuzz/requests/cases.ts';
-import { simulated } from '../../core/client/support/simulated.ts';
-import { recordingLogger } from '../../core/transport/support/recording-logger.ts';
-import { batch, fetchOf } from '../../core/server/support/kafka-listener.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -8,9 +8,9 @@ import { Push } from '../../../src/core/protocol/messages/subscribe.ts';
 import { brokerRoutes } from '../../../src/core/server/apis/routes.ts';
 import { EMPTY_IMAGE } from '../../../src/node/metadata.ts';
 import { QueryJobs } from '../../../src/queues/protocol/messages/job-calls.ts';
-import { SERVED_APIS } from '../../support/served-apis.ts';
 import { declaredApis } from '../../core/protocol/support/declared-apis.ts';
 import { ask, CLIENT, failure, resetWorld, world } from '../../core/server/apis/support/fake-broker.ts';
+import { SERVED_APIS } from '../../support/served-apis.ts';
 
 beforeEach(resetWorld);
 

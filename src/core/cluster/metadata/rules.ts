@@ -9,7 +9,7 @@ import type { Lineage } from './sections/topic-origins.ts';
 import type { TopicImage } from './sections/topics.ts';
 
 /** A topic config as a request gives it. Null deletes it. */
-export interface GivenConfig {
+interface GivenConfig {
   readonly name: string;
   readonly value: string | null;
 }

@@ -120,7 +120,7 @@ export type Next = (write: PartitionWrite) => Outcome;
  * A step rejects the batch or calls `next` once. It calls `next` synchronously unless it has to wait, because
  * batches must reach the log in the order of their requests.
  */
-export type Step = (write: PartitionWrite, next: Next) => Outcome;
+type Step = (write: PartitionWrite, next: Next) => Outcome;
 
 /** The steps of a feature, by their place among those of the core. */
 export interface FeatureSteps {

@@ -27,7 +27,7 @@ export interface Auditor {
 }
 
 /** What the checks common to all requests cannot derive from the action of a feature's API. */
-export interface ApiTraits {
+interface ApiTraits {
   /** Selects the requests that can destroy data. */
   isDestructive?(request: never): boolean;
   readonly auditor?: Auditor;

@@ -29,9 +29,9 @@ import {
 } from '../../../../src/mirrors/protocol/messages/standby.ts';
 import { RemoteCluster } from '../../../../src/mirrors/runner/remote-cluster.ts';
 import { METADATA_FORMAT } from '../../../../src/node/metadata.ts';
-import { PATIENCE } from '../../../patience.ts';
-import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
 import { PASSWORD, withRoles } from '../../../core/security/roles/support.ts';
+import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
+import { PATIENCE } from '../../../patience.ts';
 
 const mirror = 'default';
 const feeder = { role: 'standby-target', name: mirror } as const;

@@ -15,10 +15,10 @@ import { OPERATIONS } from '../../../../src/http/operations.ts';
 import { JOB_CHANGES, JOB_QUERIES } from '../../../../src/queues/protocol/job-calls.ts';
 import { QueryJobs, RunJobCalls } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import { JOB_COMMAND, UpdateJobs } from '../../../../src/queues/protocol/messages/update-jobs.ts';
-import { SERVED_APIS } from '../../../support/served-apis.ts';
+import { withRoles } from '../../../core/security/roles/support.ts';
 import { CLIENT, OPEN_ACCESS, resetWorld, world } from '../../../core/server/apis/support/fake-broker.ts';
 import { isDenied, NAME } from '../../../core/server/apis/support/sample-requests.ts';
-import { withRoles } from '../../../core/security/roles/support.ts';
+import { SERVED_APIS } from '../../../support/served-apis.ts';
 
 /** Each role is granted on `NAME`, which is also the topic, the queue, the group and the mirror of each request. */
 const OPTIONS: Record<RoleName, Partial<Grant>> = {

@@ -5,8 +5,8 @@ import { createBackup } from '../../../../src/backups/runner/create.ts';
 import { planRestore, runRestore } from '../../../../src/backups/runner/restore/restore.ts';
 import { listAccess, revokeRole } from '../../../../src/client/admin/role-changes.ts';
 import { entriesOf, grantIn, recordOf } from '../../../../src/client/admin/roles.ts';
-import { MemoryObjectStore } from '../../../core/storage/object-store/memory-store.ts';
 import { withRoles } from '../../../core/security/roles/support.ts';
+import { MemoryObjectStore } from '../../../core/storage/object-store/memory-store.ts';
 
 const web = { role: 'adder', name: 'mail' } as const;
 const inbox = { role: 'end-users', name: 'inbox' } as const;

@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { JOB_COMMAND, UpdateJobs } from '../../../../src/queues/protocol/messages/update-jobs.ts';
-import { HOUR_MS } from '../../../integrations/bullmq/support.ts';
-import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
 import { withRoles } from '../../../core/security/roles/support.ts';
+import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
+import { HOUR_MS } from '../../../integrations/bullmq/support.ts';
 
 test("a lease does not pass the rewrite of BullMQ's job off as work", async () => {
   const { root, bull } = await withRoles({});

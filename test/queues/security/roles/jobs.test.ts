@@ -13,10 +13,10 @@ import { queueTopicConfigs } from '../../../../src/core/protocol/topics/queue-na
 import { JobTracker } from '../../../../src/queues/jobs/tracker.ts';
 import { QueryJobs } from '../../../../src/queues/protocol/messages/job-calls.ts';
 import { JOB_COMMAND, UpdateJobs } from '../../../../src/queues/protocol/messages/update-jobs.ts';
+import { withRoles } from '../../../core/security/roles/support.ts';
+import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
 import { HOUR_MS } from '../../../integrations/bullmq/support.ts';
 import { PATIENCE } from '../../../patience.ts';
-import { recordingLogger } from '../../../core/transport/support/recording-logger.ts';
-import { withRoles } from '../../../core/security/roles/support.ts';
 
 const web = { role: 'adder', name: 'mail', queue: ['render'] } as const;
 const JOBS = '/v1/queues/mail/jobs';

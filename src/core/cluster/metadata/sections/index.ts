@@ -50,7 +50,10 @@ export const CORE_SECTIONS = [
   operation,
 ] as const;
 
-/** A feature merges the types of its sections into this interface, so that images and records include them. */
+/**
+ * A feature merges the types of its sections into this interface, so that images and records include them.
+ * @public
+ */
 // biome-ignore lint/suspicious/noEmptyInterface: only an interface can be extended from another file.
 export interface FeatureSections {}
 
