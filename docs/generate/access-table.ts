@@ -19,10 +19,11 @@ export function accessTable(): string {
     .filter(({ access }) => access !== NODES_ONLY)
     .sort((left, right) => (left.name < right.name ? -1 : 1));
   const groups = new Map<string, { names: string[]; cells: string[] }>();
-  for (const { name, access } of served) {
+  for (const api of served) {
+    const { name, access } = api;
     const permissions =
       access === 'everybody' ? 'nothing' : [...new Set(access.map(permissionOf))].join('; ');
-    const cells = [actionOf(name), permissions];
+    const cells = [actionOf(api), permissions];
     const group = groups.get(cells.join()) ?? { names: [], cells };
     group.names.push(name);
     groups.set(cells.join(), group);
@@ -31,8 +32,8 @@ export function accessTable(): string {
   return markdownTable(['API', 'action', 'required permissions'], rows);
 }
 
-function actionOf(name: string): string {
-  const { action, role } = apiActionOf({ name });
+function actionOf(api: Parameters<typeof apiActionOf>[0]): string {
+  const { action, role } = apiActionOf(api);
   return role ? `${action} (\`${role}\`)` : action;
 }
 

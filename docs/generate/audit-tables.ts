@@ -1,4 +1,5 @@
-import { apiActionOf, CALL_ACTIONS } from '../../src/core/protocol/access/actions.ts';
+import { CALL_ACTIONS } from '../../src/core/protocol/access/action.ts';
+import { apiActionOf } from '../../src/core/protocol/access/actions.ts';
 import { administrativeRuleOf } from '../../src/core/server/apis/logging/administrative-changes.ts';
 import { AUDIT_EVENTS } from '../../src/core/server/apis/logging/audit.ts';
 import { auditorOf } from '../../src/core/server/apis/logging/audited.ts';

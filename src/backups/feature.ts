@@ -1,4 +1,4 @@
-/** What backups and restores add to a node. `metadata.ts` has what they add to the cluster metadata. */
+/** What backups and restores add to a node. `metadata/index.ts` has what they add to the cluster metadata. */
 
 import type { Feature } from '../core/server/feature.ts';
 import { RESTORE_CONTROLLER } from './controller/deciders.ts';

@@ -1,7 +1,7 @@
 /** The operations of the HTTP API. Routing, the check of query parameters and the OpenAPI document use this list. */
 
 import type { HttpResponse } from '../core/platform/ports.ts';
-import type { CallAction } from '../core/protocol/access/actions.ts';
+import type { CallAction } from '../core/protocol/access/action.ts';
 import { BYTES_TYPE, JSON_TYPE, LINES_TYPES } from './body.ts';
 import { EVENTS_TYPE, followEvents } from './events.ts';
 import type { Call } from './host.ts';

@@ -1,4 +1,4 @@
-/** What mirrors and standbys add to a node. `metadata.ts` has what they add to the cluster metadata. */
+/** What mirrors and standbys add to a node. `metadata/index.ts` has what they add to the cluster metadata. */
 
 import { cutSourcesOf } from '../backups/coordinator/cut-sources.ts';
 import type { Feature } from '../core/server/feature.ts';

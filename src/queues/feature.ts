@@ -1,4 +1,4 @@
-/** What queues add to a node. `metadata.ts` has what they add to the cluster metadata. */
+/** What queues add to a node. `metadata/index.ts` has what they add to the cluster metadata. */
 
 import type { SendToNode } from '../core/cluster/metadata/leader-client.ts';
 import type { Logger } from '../core/platform/ports.ts';

@@ -1,6 +1,7 @@
 /** Declares an API: its key, versions, request and response. */
 
 import type { Access, AccessTo, Path } from './access/access.ts';
+import type { ApiAction, CallAction } from './access/action.ts';
 import { type Compiled, compile } from './encoding/schema-compiler.ts';
 import type { Complete, Schema } from './schema.ts';
 
@@ -31,6 +32,8 @@ interface Declaration<Request, Response> {
   /** Kafka's key of the API. The keys of APIs that Kafka lacks start at 10,000. */
   readonly key: number;
   readonly name: string;
+  /** What a call can do. It is required unless `API_ACTIONS` lists the API. */
+  readonly action?: CallAction | ApiAction;
   /** The protocol version that introduced this API. Omitted for APIs in the first version. */
   readonly since?: number;
   /** The API versions supported in the msgpack encoding. */

@@ -29,7 +29,7 @@ const NO_BYPASS = { superUsers: [], allowEveryoneIfNoAclFound: false };
 
 /** Returns the role whose permissions count in a request, if there is one. */
 export function roleFor(
-  api: Pick<AnyApi, 'name'>,
+  api: Pick<AnyApi, 'name' | 'action'>,
   request: Fields,
   image: MetadataImage,
 ): string | undefined {

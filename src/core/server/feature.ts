@@ -1,5 +1,5 @@
 /**
- * How a feature, such as queues, joins a node. The core never names a feature: `CoreNode.open` takes them as a plain
+ * How a feature, such as queues, joins a node. The core never imports a feature: `CoreNode.open` takes them as a plain
  * argument. What a feature adds to the metadata is a `MetadataFeature`, because tools read metadata without a node.
  */
 

@@ -1,6 +1,6 @@
 /** The action of each call and command that a request to a queue can hold. */
 
-import type { CallAction } from '../../core/protocol/access/actions.ts';
+import type { CallAction } from '../../core/protocol/access/action.ts';
 import type { JobChange } from './job-calls.ts';
 import type { JobCommand } from './messages/update-jobs.ts';
 import { JOB_COMMAND } from './messages/update-jobs.ts';

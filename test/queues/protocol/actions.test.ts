@@ -8,8 +8,10 @@ import { declaredApis } from '../../core/protocol/support/declared-apis.ts';
 const apis = [...declaredApis.values()];
 
 test('every API has an action, and every action an API', () => {
-  expect(Object.keys(API_ACTIONS).sort()).toEqual(apis.map(({ name }) => name).sort());
-  expect(() => apiActionOf({ name: 'New' })).toThrow('add it to API_ACTIONS');
+  expect(Object.keys(API_ACTIONS).sort()).toEqual(
+    apis.flatMap(({ name, action }) => (action ? [] : name)).sort(),
+  );
+  expect(() => apiActionOf({ name: 'New' })).toThrow('New has no action');
 });
 
 test.each(apis)('the action of $name agrees with its permissions', (api) => {

@@ -44,6 +44,7 @@ export const isExcluded = (topic: string, patterns: readonly string[]): boolean 
 export const BeginBackup = api({
   key: 10060,
   name: 'BeginBackup',
+  action: { action: 'copy', role: 'backup' },
   ...VERSIONS,
   access: [ADMINISTRATOR],
   request: struct({
@@ -88,6 +89,7 @@ export const BeginBackup = api({
 export const ReadBackupMetadata = api({
   key: 10061,
   name: 'ReadBackupMetadata',
+  action: { action: 'copy', role: 'backup', isStep: true },
   ...VERSIONS,
   access: [ADMINISTRATOR],
   request: struct({ holdId: int64(), position: int64() }),
@@ -98,6 +100,7 @@ export const ReadBackupMetadata = api({
 export const ReadBackupRecords = api({
   key: 10062,
   name: 'ReadBackupRecords',
+  action: { action: 'copy', role: 'backup', isStep: true },
   ...VERSIONS,
   access: [ADMINISTRATOR, { operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({
@@ -130,6 +133,7 @@ export const ReadBackupRecords = api({
 export const RenewBackup = api({
   key: 10063,
   name: 'RenewBackup',
+  action: { action: 'copy', role: 'backup', isStep: true },
   ...VERSIONS,
   access: [ADMINISTRATOR],
   request: struct({ holdId: int64(), copiedTopicIds: array(uuid()) }),
@@ -140,6 +144,7 @@ export const RenewBackup = api({
 export const EndBackup = api({
   key: 10064,
   name: 'EndBackup',
+  action: { action: 'copy', role: 'backup' },
   ...VERSIONS,
   access: [ADMINISTRATOR],
   request: struct({
@@ -155,6 +160,7 @@ export const EndBackup = api({
 export const DescribeBackups = api({
   key: 10065,
   name: 'DescribeBackups',
+  action: 'view',
   ...VERSIONS,
   access: [{ operation: 'describe', on: 'cluster' }],
   /** With a topic id, the response omits the running backups that have released this topic. */
@@ -169,6 +175,7 @@ export const DescribeBackups = api({
 export const ListBackupOffsets = api({
   key: 10066,
   name: 'ListBackupOffsets',
+  action: 'node',
   ...VERSIONS,
   access: NODES_ONLY,
   request: struct({

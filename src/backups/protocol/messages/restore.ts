@@ -47,6 +47,7 @@ export const BeginRestore = api({
   ...common,
   key: 10070,
   name: 'BeginRestore',
+  action: 'manage',
   request: struct({
     topics: array(
       struct({
@@ -72,6 +73,7 @@ export const RestoreRecords = api({
   ...common,
   key: 10071,
   name: 'RestoreRecords',
+  action: { action: 'manage', isStep: true },
   request: struct({
     topicId: uuid(),
     partition: int32(),
@@ -91,6 +93,7 @@ export const RestoreState = api({
   ...common,
   key: 10072,
   name: 'RestoreState',
+  action: 'manage',
   request: struct({
     credentials: array(
       struct({
@@ -132,6 +135,7 @@ export const EndRestore = api({
   ...common,
   key: 10073,
   name: 'EndRestore',
+  action: 'manage',
   request: struct({ topics: array(struct({ name: string(), topicId: uuid(), publish: bool() })) }),
   response: struct({
     throttleTimeMs: int32(),
@@ -147,6 +151,7 @@ export const DescribeRestores = api({
   ...common,
   key: 10074,
   name: 'DescribeRestores',
+  action: 'view',
   access: [
     { operation: 'describe', on: 'cluster' },
     { operation: 'describe', on: 'topic', shown: 'topics' },

@@ -1,5 +1,6 @@
 /** Encodes and decodes metadata log entries from a set of record declarations. */
 
+import { assert } from '../../platform/assert.ts';
 import { PartsReader } from '../../protocol/encoding/message-parts.ts';
 import { packArrays, readMsgpack } from '../../protocol/encoding/msgpack.ts';
 import { type Compiled, compile } from '../../protocol/encoding/schema-compiler.ts';
@@ -35,6 +36,8 @@ export class RecordCodec<Record extends { readonly type: string }> {
     );
     this.#ofType = new Map(rows.map((row) => [row.type, row]));
     this.#ofId = new Map(rows.map((row) => [row.id, row]));
+    const taken = rows.filter((row) => this.#ofId.get(row.id) !== row).map(({ id }) => id);
+    assert(taken.length === 0, 'each record type has an id of its own', { taken });
   }
 
   /**

@@ -119,6 +119,7 @@ const CORE_RULES: Rules<unknown> = {
 /** Combines the rules of features. At most one of them may define each rule. */
 export function combinedRules<Image>(ofFeatures: readonly Partial<Rules<Image>>[]): Rules<Image> {
   const names = ofFeatures.flatMap((rules) => Object.keys(rules));
-  assert(new Set(names).size === names.length, 'no two features define the same rule', { names });
+  const repeated = names.filter((name, index) => names.indexOf(name) !== index);
+  assert(repeated.length === 0, 'no two features define the same rule', { repeated });
   return Object.assign({}, CORE_RULES, ...ofFeatures);
 }

@@ -1,39 +1,13 @@
 /**
- * The action of every call. Roles, the audit log and their documentation are derived from it. The actions are not part
- * of the declarations in `messages/`, because browsers download those. A node cannot serve an API that is missing here.
+ * The action of each API whose declaration has none. Browsers download the declarations of the core, of queues and of
+ * live data, so their actions are here. A node cannot serve an API without an action.
  */
 
 import type { AnyApi, RequestOf } from '../api.ts';
 import type { LeaveGroup } from '../messages/leave-group.ts';
 import type { OffsetCommitRequest } from '../messages/offset-commit.ts';
 import type { Complete } from '../schema.ts';
-
-export const CALL_ACTIONS = {
-  add: 'Appends records or adds jobs.',
-  view: 'Changes nothing.',
-  work: 'Consumes as a member of a group, or runs jobs and reports their outcomes.',
-  manage: 'Changes or removes what others have stored, or administers the cluster.',
-  copy: 'Takes a backup, or feeds a mirror or a standby.',
-  session: "Affects only the caller's own connection.",
-  node: 'Is sent only by nodes.',
-} as const;
-
-export type CallAction = keyof typeof CALL_ACTIONS;
-
-export interface ApiAction {
-  /** The least action of a request. Each call in `RunJobCalls` and `UpdateJobs` has its own. */
-  readonly action: CallAction;
-  /** Returns true for a request whose action is `manage` instead. */
-  manages?(request: never): boolean;
-  /** The role that permits a `copy` call. A target's calls write users, so no role of a source may include them. */
-  readonly role?: 'backup' | 'standby-source' | 'standby-target';
-  /** True for a repeated step of a longer operation. The audit log records its use, but not each request. */
-  readonly isStep?: true;
-  /** True if the items in the lists of a request are not changes of their own. The audit line omits them. */
-  readonly isOneChange?: true;
-  /** True if the response reveals users or permissions. The audit log records its use. */
-  readonly isSensitive?: true;
-}
+import type { ApiAction, CallAction } from './action.ts';
 
 /** A member leaves alone, and with its own id. */
 const removesOthers = ({ members }: Complete<RequestOf<typeof LeaveGroup>>): boolean =>
@@ -59,8 +33,6 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   AlterUserScramCredentials: 'manage',
   ApiVersions: 'session',
   AppendEntries: 'node',
-  BeginBackup: { action: 'copy', role: 'backup' },
-  BeginRestore: 'manage',
   BrokerHeartbeat: 'node',
   BrokerRegistration: 'node',
   CheckAcls: 'view',
@@ -79,7 +51,6 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   DeleteShareGroupOffsets: 'manage',
   DeleteTopics: 'manage',
   DescribeAcls: { action: 'view', isSensitive: true },
-  DescribeBackups: 'view',
   DescribeClientQuotas: 'view',
   DescribeCluster: 'view',
   DescribeConfigs: 'view',
@@ -87,21 +58,16 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   DescribeDelegationToken: 'view',
   DescribeFreezes: 'view',
   DescribeGroups: 'view',
-  DescribeHeldCut: { action: 'copy', role: 'standby-target', isStep: true },
   DescribeJobs: 'view',
   DescribeLogDirs: 'view',
-  DescribeMirrors: 'view',
   DescribeMissedDeletions: 'view',
   DescribeProducers: 'view',
   DescribeQueueParts: 'view',
   DescribeQuorum: 'view',
   DescribeRedundancy: 'view',
-  DescribeRestores: 'view',
-  DescribeRewind: 'view',
   DescribeSessions: { action: 'view', isSensitive: true },
   DescribeShareGroupOffsets: 'view',
   DescribeSharePartition: 'view',
-  DescribeStandbys: 'view',
   DescribeTopicOrigins: 'view',
   DescribeTopicPartitions: 'view',
   DescribeTransactions: 'view',
@@ -110,10 +76,8 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   DiscardShareRecords: 'manage',
   DrainKeyedWrites: { action: 'manage', isStep: true },
   ElectLeaders: 'manage',
-  EndBackup: { action: 'copy', role: 'backup' },
   EndQuorumEpoch: 'node',
   EndConsoleSession: 'session',
-  EndRestore: 'manage',
   EndSessions: 'manage',
   EndTxn: 'add',
   ExpireDelegationToken: 'session',
@@ -127,7 +91,6 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   InstallSnapshot: 'node',
   JoinGroup: 'work',
   LeaveGroup: { action: 'work', manages: removesOthers },
-  ListBackupOffsets: 'node',
   ListConfigResources: 'view',
   ListDelayedRecords: 'view',
   ListGroups: 'view',
@@ -139,10 +102,6 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   ListTransactions: 'view',
   LookupKeys: 'view',
   Metadata: 'view',
-  MirrorHeartbeat: { action: 'copy', role: 'standby-target', isStep: true },
-  MirrorPositions: { action: 'copy', role: 'standby-target', isStep: true },
-  MirrorRecords: { action: 'copy', role: 'standby-target', isStep: true },
-  MirrorTopics: { action: 'copy', role: 'standby-target' },
   OffsetCommit: {
     action: 'work',
     manages: ({ generationIdOrMemberEpoch }: OffsetCommitRequest) => generationIdOrMemberEpoch < 0,
@@ -154,40 +113,24 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
   ReadClock: 'node',
   Produce: 'add',
   PromoteDelayedRecords: 'manage',
-  PromoteMirror: 'manage',
   ProxyConnection: 'node',
   Push: 'session',
   QueryJobs: 'view',
   QuorumHello: 'node',
-  ReadBackupMetadata: { action: 'copy', role: 'backup', isStep: true },
-  ReadBackupRecords: { action: 'copy', role: 'backup', isStep: true },
-  ReadStandbyCut: { action: 'copy', role: 'standby-source', isStep: true },
-  RecoverTopic: 'manage',
   RemoveRaftVoter: 'manage',
-  RenewBackup: { action: 'copy', role: 'backup', isStep: true },
   RenewDelegationToken: 'session',
-  ReportStandbyCut: { action: 'copy', role: 'standby-source', isStep: true },
-  RestoreRecords: { action: 'manage', isStep: true },
-  RestoreState: 'manage',
-  RetireStandby: 'manage',
-  ReverseMirror: 'manage',
-  RewindMirror: 'manage',
   RotatePassword: { action: 'manage', isOneChange: true },
   RunJobCalls: 'add',
   SaslAuthenticate: 'session',
   SaslHandshake: 'session',
-  SealStandby: 'manage',
   ShareAcknowledge: 'work',
   ShareFetch: 'work',
   ShareGroupDescribe: 'view',
   ShareGroupHeartbeat: 'work',
-  SkipOffsets: { action: 'manage', isStep: true },
-  StoreStandbyCut: { action: 'copy', role: 'standby-target', isStep: true },
   StreamsGroupDescribe: 'view',
   StreamsGroupHeartbeat: 'work',
   Subscribe: 'view',
   SyncGroup: 'work',
-  TakeStandbyCut: { action: 'copy', role: 'standby-source', isStep: true },
   TxnOffsetCommit: 'work',
   UnregisterBroker: 'manage',
   AdmitBroker: 'manage',
@@ -203,10 +146,9 @@ export const API_ACTIONS: Readonly<Record<string, CallAction | ApiAction>> = {
 };
 
 /** @throws Error if the API has no declared action */
-export function apiActionOf({ name }: Pick<AnyApi, 'name'>): ApiAction {
-  const declared = API_ACTIONS[name];
-  if (declared === undefined)
-    throw new Error(`${name} has no action: add it to API_ACTIONS in src/core/protocol/access/actions.ts`);
+export function apiActionOf({ name, action }: Pick<AnyApi, 'name' | 'action'>): ApiAction {
+  const declared = action ?? API_ACTIONS[name];
+  if (declared === undefined) throw new Error(`${name} has no action: give its declaration one`);
   return typeof declared === 'string' ? { action: declared } : declared;
 }
 

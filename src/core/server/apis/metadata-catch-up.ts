@@ -81,7 +81,7 @@ class Waiter {
 
 export class MetadataCatchUp {
   readonly #options: MetadataCatchUpOptions;
-  /** In arrival order, and released in that order, so that the batches for one partition are appended in order. */
+  /** In arrival order. Those that an image satisfies resume in that order, so that a partition's batches do too. */
   readonly #waiters = new Set<Waiter>();
   /** The waiter that all callers without options share until the next request. Every lookup by key is such a caller. */
   #nextGroup: Waiter | undefined;

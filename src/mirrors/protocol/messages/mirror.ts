@@ -134,6 +134,7 @@ export const MirrorHeartbeat = api({
   ...common,
   key: 10110,
   name: 'MirrorHeartbeat',
+  action: { action: 'copy', role: 'standby-target', isStep: true },
   request: struct({
     ...writer,
     holder: string(255),
@@ -150,6 +151,7 @@ export const MirrorTopics = api({
   ...common,
   key: 10111,
   name: 'MirrorTopics',
+  action: { action: 'copy', role: 'standby-target' },
   request: struct({
     ...writer,
     topics: array(
@@ -171,6 +173,7 @@ export const MirrorRecords = api({
   ...common,
   key: 10112,
   name: 'MirrorRecords',
+  action: { action: 'copy', role: 'standby-target', isStep: true },
   request: struct({
     epoch: int32(),
     topicId: uuid(),
@@ -194,6 +197,7 @@ export const MirrorPositions = api({
   ...common,
   key: 10113,
   name: 'MirrorPositions',
+  action: { action: 'copy', role: 'standby-target', isStep: true },
   request: struct({
     ...writer,
     sourceEpochs: array(struct({ topicId: uuid(), ...sourceEpochFields })),
@@ -216,6 +220,7 @@ export const PromoteMirror = api({
   ...common,
   key: 10114,
   name: 'PromoteMirror',
+  action: 'manage',
   request: struct({
     topics: array(
       struct({
@@ -242,6 +247,7 @@ export const DescribeMirrors = api({
   ...common,
   key: 10115,
   name: 'DescribeMirrors',
+  action: 'view',
   access: [
     { operation: 'describe', on: 'cluster' },
     { operation: 'describe', on: 'topic', shown: 'topics' },

@@ -25,6 +25,7 @@ export const DescribeRewind = api({
   ...common,
   key: 10150,
   name: 'DescribeRewind',
+  action: 'view',
   access: [{ operation: 'describe', on: 'topic', named: 'partitions.topic', isWhole: true }],
   request: struct({
     partitions: array(struct({ topic: string(), topicId: uuid(), partition: int32(), offset: int64() })),
@@ -57,6 +58,7 @@ export const RewindMirror = api({
   ...common,
   key: 10151,
   name: 'RewindMirror',
+  action: 'manage',
   request: struct({
     topics: array(struct({ name: string(), topicId: uuid(), offsets: array(int64()) })),
   }),
@@ -68,6 +70,7 @@ export const SkipOffsets = api({
   ...common,
   key: 10152,
   name: 'SkipOffsets',
+  action: { action: 'manage', isStep: true },
   request: struct({
     topicId: uuid(),
     partition: int32(),
@@ -84,6 +87,7 @@ export const ReverseMirror = api({
   ...common,
   key: 10153,
   name: 'ReverseMirror',
+  action: 'manage',
   request: struct({
     mirror: string(255),
     source: string(1800),

@@ -49,6 +49,7 @@ export const TakeStandbyCut = api({
   ...common,
   key: 10140,
   name: 'TakeStandbyCut',
+  action: { action: 'copy', role: 'standby-source', isStep: true },
   request: struct({
     name: name(),
     targetClusterId: name(),
@@ -90,6 +91,7 @@ export const ReadStandbyCut = api({
   ...common,
   key: 10141,
   name: 'ReadStandbyCut',
+  action: { action: 'copy', role: 'standby-source', isStep: true },
   request: struct({ name: name(), id: name(), page: int32() }),
   response: struct({ items: items() }),
 });
@@ -99,6 +101,7 @@ export const ReportStandbyCut = api({
   ...common,
   key: 10142,
   name: 'ReportStandbyCut',
+  action: { action: 'copy', role: 'standby-source', isStep: true },
   request: struct({
     name: name(),
     targetClusterId: name(),
@@ -125,6 +128,7 @@ export const DescribeStandbys = api({
   ...common,
   key: 10143,
   name: 'DescribeStandbys',
+  action: 'view',
   access: [
     { operation: 'describe', on: 'cluster', when: ({ topics }) => topics.length === 0 },
     { operation: 'describe', on: 'topic', named: 'topics.name', isWhole: true },
@@ -151,6 +155,7 @@ export const StoreStandbyCut = api({
   ...common,
   key: 10144,
   name: 'StoreStandbyCut',
+  action: { action: 'copy', role: 'standby-target', isStep: true },
   request: struct({
     mirror: name(),
     epoch: int32(),
@@ -209,6 +214,7 @@ export const DescribeHeldCut = api({
   ...common,
   key: 10145,
   name: 'DescribeHeldCut',
+  action: { action: 'copy', role: 'standby-target', isStep: true },
   request: struct({ mirror: name(), withItemKeys: bool() }),
   response: struct({ cut: heldCut.nullable() }),
 });
@@ -218,6 +224,7 @@ export const SealStandby = api({
   ...common,
   key: 10146,
   name: 'SealStandby',
+  action: 'manage',
   request: struct({ mirror: name(), isSealed: bool() }),
   response: heldCut,
 });
@@ -227,6 +234,7 @@ export const RetireStandby = api({
   ...common,
   key: 10147,
   name: 'RetireStandby',
+  action: 'manage',
   request: struct({ name: name() }),
   response: struct({ wasSource: bool(), wasTarget: bool() }),
 });
@@ -236,6 +244,7 @@ export const RecoverTopic = api({
   ...common,
   key: 10148,
   name: 'RecoverTopic',
+  action: 'manage',
   access: [...common.access, { operation: 'read', on: 'topic', named: 'topic', isWhole: true }],
   request: struct({ topic: name(), newName: name() }),
   /** The stopped mirror to which the topic now belongs. */

@@ -6,7 +6,7 @@ import type { Clock, Logger, Meter, Timer, Timers } from '../../../platform/port
 import { canonicalAddress } from '../../../platform/text/address.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import type { Operation, Resource } from '../../../protocol/access/access.ts';
-import type { CallAction } from '../../../protocol/access/actions.ts';
+import type { CallAction } from '../../../protocol/access/action.ts';
 import { ANONYMOUS, NODE, principalText } from '../../../security/principal.ts';
 import { PrincipalLogLimiter } from '../../../security/principal-log-limiter.ts';
 import type { SessionEvent } from '../auth/authenticator.ts';
