@@ -199,7 +199,10 @@ export class TestCluster<E extends number = number> {
         ),
       );
     this.#timers.end();
-    if (this.#stateDirectory) await rm(this.#stateDirectory, { recursive: true, force: true, maxRetries: 3 });
+    if (this.#stateDirectory)
+      await rm(this.#stateDirectory, { recursive: true, force: true, maxRetries: 3 }).catch((error) =>
+        consoleLogger.warn({ reason: asError(error).message }, 'The state of streams was not removed'),
+      );
     await this.#storage.close();
     if (failures.length > 0) throw new AggregateError(failures, `a node failed: ${failures[0]?.message}`);
   }

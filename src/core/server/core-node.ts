@@ -447,9 +447,12 @@ export class CoreNode {
     return { joined: this.#join() };
   }
 
-  /** True if the topic exists, even if it was just created through another node. */
+  /**
+   * True if the topic exists, even if it was just created through another node.
+   * @throws KafkaError if this node lacks the topic and cannot confirm its metadata
+   */
   async hasTopic(name: string): Promise<boolean> {
-    await this.#catchUp.confirm({ until: (image) => image.topicByName(name) !== undefined }).catch(() => {});
+    await this.#catchUp.confirm({ until: (image) => image.topicByName(name) !== undefined });
     return this.store.image.topicByName(name) !== undefined;
   }
 

@@ -15,16 +15,20 @@ const NAMES = {
   EnumValueOptions: 'enum_value_meta',
 } as const;
 
-const { root } = protobuf.parse(
-  `syntax = "proto3"; package confluent;
+const { root } = descriptor.FileDescriptorProto;
+// Another copy of Odradek in this process may share protobufjs, and have added the option already.
+if (!root.lookup('confluent.Meta')) {
+  protobuf.parse(
+    `syntax = "proto3"; package confluent;
   message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }
   message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }`,
-  descriptor.FileDescriptorProto.root,
-);
-const Meta = root.lookupType('confluent.Meta');
-for (const type of Object.keys(NAMES) as (keyof typeof NAMES)[]) {
-  descriptor[type].add(new protobuf.Field('confluentMeta', 1088, '.confluent.Meta'));
+    root,
+  );
+  for (const type of Object.keys(NAMES) as (keyof typeof NAMES)[]) {
+    descriptor[type].add(new protobuf.Field('confluentMeta', 1088, '.confluent.Meta'));
+  }
 }
+const Meta = root.lookupType('confluent.Meta');
 
 /**
  * Converts Confluent's metadata option from its descriptor form to .proto syntax.
