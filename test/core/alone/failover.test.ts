@@ -13,11 +13,10 @@ const NODE = resolve('node_modules/.cache/odradek/core-node.mjs');
 const IDS = [1, 2, 3];
 
 /** Bundles a file, and returns the files outside the core that it reaches. */
-async function bundle(entry: string, outfile?: string) {
+async function bundle(entry: string, outfile = '') {
   const { metafile } = await build({
     entryPoints: [entry],
-    outfile,
-    write: outfile !== undefined,
+    ...(outfile ? { outfile } : { write: false }),
     bundle: true,
     platform: 'node',
     format: 'esm',
