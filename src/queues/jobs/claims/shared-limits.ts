@@ -43,6 +43,8 @@ type Host = Pick<JobHost, 'image' | 'clock' | 'timers' | 'stateWriter' | 'confir
 interface Demand {
   readonly slots: number;
   readonly permits: number;
+  /** The number of jobs that the request may make ready. */
+  readonly added: number;
   resolve(): void;
 }
 
@@ -159,7 +161,8 @@ export class SharedLimits implements OtherJobs {
     const dueAt = firstDueAt(store) ?? Number.POSITIVE_INFINITY;
     const mayGrow = calls.some(({ name, nowMs }) => name === 'add' || dueAt <= nowMs);
     const jobs = mayGrow ? calls.length : store.lists.waiting.size;
-    const demand = { slots: Math.min(jobs, claims), permits: Math.min(jobs, claims + nexts) };
+    const added = mayGrow ? jobs : 0;
+    const demand = { slots: Math.min(jobs, claims), permits: Math.min(jobs, claims + nexts), added };
     const { slotsWanted, permitsWanted } = this.#wanted([demand]);
     return permitsWanted > 0 || slotsWanted > Math.max(0, this.#spareSlots) ? this.#write(demand) : undefined;
   }
@@ -171,7 +174,7 @@ export class SharedLimits implements OtherJobs {
       this.#isStale && batches.some(({ calls }) => calls.some(({ name }) => name === 'throttle'));
     if (!this.#readLimits(hasThrottled) || !this.#isSupported) return undefined;
     // The write is retried until it succeeds, so the caller need not learn of a failure.
-    const applied = this.#write({ slots: 0, permits: 0 }).then(() =>
+    const applied = this.#write({ slots: 0, permits: 0, added: 0 }).then(() =>
       this.#host.confirmImage().catch(() => {}),
     );
     return atMost(this.#host.timers, WAIT_MS_MAX, applied);
@@ -248,15 +251,18 @@ export class SharedLimits implements OtherJobs {
 
   #wanted(demands: readonly Omit<Demand, 'resolve'>[]): Pick<OwnerWrite, 'slotsWanted' | 'permitsWanted'> {
     const { concurrencyLimit, rateLimit } = this.#config;
-    const sum = (field: 'slots' | 'permits') => demands.reduce((count, demand) => count + demand[field], 0);
+    const sum = (field: 'slots' | 'permits' | 'added') =>
+      demands.reduce((count, demand) => count + demand[field], 0);
     const held = this.#heldPermits.available(this.#nowMs);
     const isExhausted = this.#nowMs < this.#heldPermits.exhaustedUntilMs;
     const room = Math.max(0, concurrencyLimit - this.#store.lists.running.size);
     // A worker without a limiter of its own needs no permit.
     const startsMax = isExhausted && !this.#limits.isWorkerRate ? held : room;
+    // Several requests can claim the same job, and an unused permit is never returned to the share partitions.
+    const starts = Math.min(sum('permits'), this.#store.lists.waiting.size + sum('added'));
     return {
       slotsWanted: Math.min(sum('slots'), room, startsMax),
-      permitsWanted: rateLimit && !isExhausted ? Math.max(0, sum('permits') - held) : 0,
+      permitsWanted: rateLimit && !isExhausted ? Math.max(0, starts - held) : 0,
     };
   }
 
