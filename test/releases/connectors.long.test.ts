@@ -39,15 +39,15 @@ function completed(kind: string, given: { readonly outbox?: object }): object {
 /** Returns a program that prints the settings or the error of each case. It starts no connector. */
 function validatorFor(root: string): string {
   const files = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' });
-  const load = (suffix: string) => {
-    const file = files.find((name) => name.endsWith(suffix));
+  const load = (...suffixes: string[]) => {
+    const file = files.find((name) => suffixes.some((suffix) => name.endsWith(suffix)));
     return file ? `await import(${JSON.stringify(join(root, 'src', file))})` : '{}';
   };
   return `
     import { readFileSync } from 'node:fs';
     import yargs from 'yargs';
     const { settingsOf } = ${load('sources/settings.ts')};
-    const { mirrorSettingsOf } = ${load('mirror/settings.ts')};
+    const { mirrorSettingsOf } = ${load('mirror/settings.ts', 'mirrors/runner/settings.ts')};
     const { checkedSettings } = ${load('sinks/settings.ts')};
     const { kinds } = ${load('sinks/kinds.ts')};
     const { odradekCommandLine } = await import(${JSON.stringify(join(root, 'src/cli/command-line.ts'))});
