@@ -22,7 +22,7 @@ FROM ${NODE_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
-COPY esbuild.config.mjs ./
+COPY esbuild.config.mjs tsconfig.json ./
 COPY config/build ./config/build
 COPY config/release ./config/release
 COPY src ./src
