@@ -8,11 +8,6 @@ import { Disturbances } from './disturbances.ts';
 export type ResolverPorts = Pick<Platform, 'clock' | 'timers' | 'logger'>;
 
 export class NameServer {
-  /**
-   * The last time at which each machine connected to an address that had changed hands. That can be long after the
-   * fault, because a resolver keeps its last known address during the pause that follows a slow lookup.
-   */
-  readonly misledAtMs = new Map<string, number>();
   readonly #conditions = { lookupMs: 0, failure: 0 };
   readonly #disturbances = new Disturbances(this.#conditions);
   /** The machine at each address that has changed hands. */

@@ -175,14 +175,11 @@ export class SimNetwork implements PipeNetwork {
     const resolver = this.names.resolverFor(ports);
     return {
       listen: (options) => this.#listen(owner, options),
-      connect: (url, options, handlers) => {
-        const target = { ...parseUrl(url), url };
-        return afterLookup(ports, resolver, target, handlers, (address) => {
-          const machine = this.names.machineAt(address);
-          if (machine !== target.host) this.names.misledAtMs.set(owner.node.name, this.#timeline.nowMs);
-          return this.#connect(owner, url, machine, options, handlers);
-        });
-      },
+      expire: (url) => resolver.expire(parseUrl(url).host),
+      connect: (url, options, handlers) =>
+        afterLookup(ports, resolver, { ...parseUrl(url), url }, handlers, (address) =>
+          this.#connect(owner, url, this.names.machineAt(address), options, handlers),
+        ),
     };
   }
 

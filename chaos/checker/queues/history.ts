@@ -85,7 +85,7 @@ export interface Handler {
   readonly trueMs: number;
   /** The last time at which a fault was active or a node was not ready. */
   readonly calmSinceMs?: number;
-  /** The last time at which each worker was paused or used an outdated address. */
+  /** The last time at which each worker was paused. */
   readonly pausedMs?: Readonly<Record<string, number>>;
 }
 

@@ -8,7 +8,7 @@ export class Calm {
   readonly workers: SimNode[] = [];
   /** The last virtual time at which a fault was active or a node was not ready. */
   sinceMs = 0;
-  /** The last virtual time at which each worker was paused or used an outdated address, by its name. */
+  /** The last virtual time at which each worker was paused, by its name. */
   readonly pausedMs: Record<string, number> = {};
 
   constructor({ world, cluster, recorder }: WorkloadContext) {
@@ -18,10 +18,7 @@ export class Calm {
       const hadFault = recorder.faultsEndMs >= sampledMs;
       sampledMs = world.nowMs;
       if (hadFault || !cluster.isReady) this.sinceMs = sampledMs;
-      for (const { name, paused } of this.workers) {
-        const atMs = paused ? sampledMs : world.network.names.misledAtMs.get(name);
-        if (atMs !== undefined) this.pausedMs[name] = Math.max(atMs, this.pausedMs[name] ?? 0);
-      }
+      for (const { name, paused } of this.workers) if (paused) this.pausedMs[name] = sampledMs;
     });
   }
 }

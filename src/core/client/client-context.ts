@@ -207,6 +207,7 @@ function withoutTimeout(dialer: Dialer): Dialer {
   return {
     ...(silenceMsMax !== undefined && { silenceMsMax }),
     prefetch: (url) => dialer.prefetch?.(url),
+    expire: (url) => dialer.expire?.(url),
     hasMonitoredSince: (wallMs) => dialer.hasMonitoredSince?.(wallMs) ?? false,
     connect: (url, options, handlers) =>
       dialer.connect(url, { ...options, connectTimeoutMs: TIMEOUT_MS_MAX }, handlers),

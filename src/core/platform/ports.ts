@@ -316,6 +316,8 @@ export interface Dialer {
   readonly silenceMsMax?: number;
   /** Looks up the host of a URL that may be needed later, when the name server may be down. */
   prefetch?(url: string): void;
+  /** @internal Makes the next connection look up a URL's host again, because its address has led to another node. */
+  expire?(url: string): void;
   /** @internal True if pings have covered all connections since this wall-clock time, so the process was not frozen. */
   hasMonitoredSince?(wallMs: number): boolean;
   connect(

@@ -195,6 +195,7 @@ function selfDialer(network: Dialer, advertised: string, bound: string, certifie
   const isOwn = (url: string) => url.split(/[/?]/)[2] === advertised;
   return {
     prefetch: (url) => (isOwn(url) ? undefined : network.prefetch?.(url)),
+    expire: (url) => network.expire?.(url),
     connect: (url, options, handlers) =>
       isOwn(url)
         ? network.connect(url.replace(advertised, bound), { ...options, certifiedHost }, handlers)

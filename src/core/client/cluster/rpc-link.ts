@@ -305,6 +305,7 @@ export class RpcLink implements NodeLink, DirectoryLink {
     const found = this.#hello?.nodeId ?? -1;
     if (found < 0 || wanted < 0 || found === wanted) return undefined;
     const reason = `${this.url} belongs to node ${found}, not node ${wanted}`;
+    this.#options.dialer.expire?.(this.url);
     this.reset(reason);
     return reason;
   }

@@ -81,6 +81,12 @@ export class HostResolver<Address> {
     return cancel;
   }
 
+  /** Ends the pause after a slow lookup, because the last known address is wrong. */
+  expire(name: string): void {
+    const host = this.#hosts.get(name);
+    if (host) host.nextLookupMs = 0;
+  }
+
   /** Looks up a new name in advance, so that its address is known if the name server fails before its first use. */
   prefetch(name: string): void {
     if (!this.#hosts.has(name)) this.#wanted.add(name);

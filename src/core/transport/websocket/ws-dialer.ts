@@ -86,6 +86,10 @@ export class WsDialer implements Dialer {
     if (host !== '' && !host.startsWith('[') && !isIP(host)) this.resolver.prefetch(host);
   }
 
+  expire(url: string): void {
+    this.resolver.expire(new URL(url).hostname);
+  }
+
   connect(url: string, options: Parameters<Dialer['connect']>[1], handlers: ConnectionHandlers): Connection {
     const { connectTimeoutMs, certifiedHost } = options;
     let socket: Socket | undefined;
