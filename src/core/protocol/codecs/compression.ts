@@ -40,7 +40,11 @@ export type CodecLoader = (id: CompressionId) => Promise<Codec>;
 
 const codecs = new Map<number, Codec>();
 const loading = new Map<number, Promise<void>>();
-let loader: CodecLoader | undefined;
+
+/** Copies of the package share the loader: under tsx, one copy creates the client, and another the streams that use it. */
+const LOADER = Symbol.for('odradek.codecLoader');
+const scope = globalThis as { [LOADER]?: CodecLoader };
+let ownLoader: CodecLoader | undefined;
 
 export function setCodec(id: CompressionId, codec: Codec): void {
   codecs.set(id, codec);
@@ -50,7 +54,8 @@ export function setCodec(id: CompressionId, codec: Codec): void {
  * Sets the platform's codec loader. Later calls are ignored, since all clients in a process share the codecs.
  */
 export function setCodecLoader(load: CodecLoader): void {
-  loader ??= load;
+  ownLoader ??= load;
+  scope[LOADER] ??= load;
 }
 
 /** Returns whether this codec is loaded for decompression. */
@@ -61,6 +66,7 @@ export function hasCodec(id: number): boolean {
 /** Loads a codec for decompression. Rejects with `UNSUPPORTED_COMPRESSION_TYPE` if it is unavailable. */
 export async function loadCodec(id: number): Promise<void> {
   if (hasCodec(id)) return;
+  const loader = ownLoader ?? scope[LOADER];
   if (loader === undefined || !isCompressionId(id)) throw unsupported(id);
   let pending = loading.get(id);
   if (pending === undefined) {
