@@ -13,7 +13,6 @@ import { abortable, type CallbackOptions, type CallOptions } from '../waiting.ts
 import { deletionOffsetsOf, listOf } from './arguments.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { describeConfigs } from './configs.ts';
-import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
 import { describeCluster, listOffsets } from './lookups.ts';
 import type {
   ClusterHealth,
@@ -309,7 +308,7 @@ export class CoreAdmin {
 
   /** Lists all groups, sorted by name. */
   listGroups(options?: CallOptions): Promise<GroupListing[]> {
-    return this.#calls.run(options, (calls) => calls.retry(() => listGroups(this.#cluster)));
+    return this.#retry(options, (ops) => ops.listGroups(this.#cluster));
   }
 
   /**
@@ -327,6 +326,7 @@ export class CoreAdmin {
   }
 
   async #describeGroup(groupId: string, options: DescribeOptions): Promise<GroupDescription> {
+    const { describeGroup } = await this.#operations();
     try {
       return await this.#calls.retry(() => describeGroup(this.#cluster, groupId, options));
     } catch (error) {
@@ -362,9 +362,11 @@ export class CoreAdmin {
 
   /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
   deleteGroups(groupIds: readonly string[], options?: CallbackOptions): Promise<void> {
-    return this.#calls.run(options, async (calls) => {
+    return this.#call(options, async (ops, calls) => {
       for (const groupId of listOf(groupIds, 'groupId'))
-        await calls.change('GROUP_ID_NOT_FOUND', (attempt) => deleteGroup(this.#cluster, groupId, attempt));
+        await calls.change('GROUP_ID_NOT_FOUND', (attempt) =>
+          ops.deleteGroup(this.#cluster, groupId, attempt),
+        );
     });
   }
 
@@ -393,16 +395,16 @@ export class CoreAdmin {
 
   /** Returns a group's committed offsets, sorted by topic and partition. */
   fetchOffsets(groupId: string, options?: CallbackOptions): Promise<CommittedOffset[]> {
-    return this.#calls.run(options, (calls) =>
-      calls.retry(() => this.#cluster.acrossSwitch(() => committedOffsets(this.#cluster, groupId))),
+    return this.#retry(options, (ops) =>
+      this.#cluster.acrossSwitch(() => ops.committedOffsets(this.#cluster, groupId)),
     );
   }
 
   /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
   alterOffsets(groupId: string, offsets: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
-    return this.#calls.run(options, (calls) =>
+    return this.#call(options, (ops, calls) =>
       calls.request(({ deadlineMs, signal }) => {
-        const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs, signal);
+        const alter = () => ops.alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs, signal);
         return abortable(this.#cluster.acrossSwitch(alter), signal);
       }),
     );

@@ -1,6 +1,7 @@
 /** The operations of `CoreAdmin` that few web pages use, and that it therefore loads on demand. */
 
 export { electLeaders } from './elections.ts';
+export { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
 export { describeHealth } from './health/cluster-health.ts';
 export { countReplicas, describeLogDirs } from './log-dirs.ts';
 export { deleteRecordsBefore } from './logs.ts';
