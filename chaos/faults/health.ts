@@ -52,7 +52,9 @@ export function hasIntactDisks({ cluster, image }: FaultContext): boolean {
     ({ id, machine, node }) =>
       !machine.disk.isRotten &&
       (!node ||
-        (image().brokers.get(id)?.directoryId === node.directoryId &&
+        // A node that has lost only its log directory keeps its directory id, and reports the loss when it registers.
+        (node.waitingFor === undefined &&
+          image().brokers.get(id)?.directoryId === node.directoryId &&
           [...node.logs.all()].every((log) => !log.failed))),
   );
 }
