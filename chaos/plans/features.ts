@@ -3,8 +3,8 @@
 import * as fc from 'fast-check';
 import type { Counts } from '../coverage.ts';
 import { PARTIAL_FAULTS } from '../faults/partial.ts';
-import { WORKLOADS } from '../workloads/index.ts';
-import { TRACKED_JOB_SITUATIONS } from '../workloads/tracked-jobs.ts';
+import { WORKLOADS } from '../workloads/core/index.ts';
+import { TRACKED_JOB_SITUATIONS } from '../workloads/queues/tracked-jobs.ts';
 import { aPartialFault, oneFaultPlan } from './partial.ts';
 import { PLAN_MS, type Plan, planArbitrary, type Step } from './plan.ts';
 import { aRecovery, aStep } from './scenario-parts.ts';

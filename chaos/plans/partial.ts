@@ -11,7 +11,7 @@ import {
   swappedAddresses,
 } from '../faults/partial.ts';
 import { aTarget, pair, type Target, theController } from '../faults/target.ts';
-import { NORMAL_MS } from '../workloads/progress.ts';
+import { NORMAL_MS } from '../workloads/node/progress.ts';
 import type { Plan, Step } from './plan.ts';
 import { aPlan, aStep, kind, quickKill } from './scenario-parts.ts';
 

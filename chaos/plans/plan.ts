@@ -8,7 +8,7 @@
 import * as fc from 'fast-check';
 import { DRAWN_FAULTS, type Fault } from '../faults/index.ts';
 import { VOTERS } from '../faults/target.ts';
-import { WORKLOADS } from '../workloads/index.ts';
+import { WORKLOADS } from '../workloads/core/index.ts';
 
 export interface Step {
   /** The delay after the previous step. */

@@ -17,7 +17,7 @@ import { planText } from '../plans/plan-text.ts';
 import { planOf, SCENARIOS, type ScenarioName } from '../plans/scenarios.ts';
 import { failsWith, shrunkPlan } from '../plans/shrink.ts';
 import { SITUATIONS } from '../situations.ts';
-import { WORKLOADS } from '../workloads/index.ts';
+import { WORKLOADS } from '../workloads/core/index.ts';
 import { type Outcome, type RunSeed, runInJobs, serveSeeds } from './jobs.ts';
 import type { SimLogLine } from './timeline.ts';
 

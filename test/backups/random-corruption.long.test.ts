@@ -2,7 +2,7 @@
 import '../../src/client/admin/operations.ts';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { CorruptionDrill } from '../../chaos/workloads/drills/corruption-drill.ts';
+import { CorruptionDrill } from '../../chaos/workloads/core/drills/corruption-drill.ts';
 
 const seeds = Array.from({ length: Number(process.env.DRILL_SEEDS ?? 30) }, (_, index) => index + 1);
 

@@ -7,7 +7,7 @@ import {
   string,
 } from '../../../src/client/node.ts';
 import type { Prng } from '../../sim/prng.ts';
-import { clientErrorOf, MemberHistory } from '../../workloads/member-history.ts';
+import { clientErrorOf, MemberHistory } from '../../workloads/core/member-history.ts';
 import { pollAgain } from '../../workloads/poll-again.ts';
 import type { ClientContext } from './context.ts';
 

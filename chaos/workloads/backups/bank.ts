@@ -9,7 +9,7 @@ import { type TextRecord, tableOf } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { clientErrorOf } from '../member-history.ts';
+import { clientErrorOf } from '../core/member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
 
 export const TELLERS = 3;

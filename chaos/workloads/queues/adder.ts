@@ -8,7 +8,7 @@ import type { Add, Withdraw } from '../../checker/queues/history.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { clientErrorOf } from '../member-history.ts';
+import { clientErrorOf } from '../core/member-history.ts';
 import type { Workload } from '../workload.ts';
 import { type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
 

@@ -8,7 +8,7 @@ import {
 import type { QueueEvent } from '../../checker/queues/history.ts';
 import type { NodeClocks } from '../../cluster/node-clocks.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { clientErrorOf } from '../member-history.ts';
+import { clientErrorOf } from '../core/member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
 import { Calm } from './calm.ts';
 

@@ -7,8 +7,8 @@ import { GRACE_MS, type Sale, WINDOW_MS, wrongResults } from '../../checker/stre
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';
+import { readFinalLogs } from '../live/subscriptions/final-logs.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
-import { readFinalLogs } from '../subscriptions/final-logs.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import { APPLICATION_ID, AppMachine } from './app-machine.ts';
 

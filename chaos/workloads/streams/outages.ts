@@ -7,7 +7,7 @@ import type { StreamsApp } from '../../../src/streams/app.ts';
 import { count, tumbling } from '../../../src/streams/dsl/index.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { ClientMachine } from '../client-machine.ts';
-import { readFinalLogs } from '../subscriptions/final-logs.ts';
+import { readFinalLogs } from '../live/subscriptions/final-logs.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import { type Application, AppMachine } from './app-machine.ts';
 

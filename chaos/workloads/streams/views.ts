@@ -18,8 +18,8 @@ import {
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import type { ClientMachine } from '../client-machine.ts';
+import { readFinalLogs } from '../live/subscriptions/final-logs.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
-import { readFinalLogs } from '../subscriptions/final-logs.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import { APPLICATION_ID, type Application, AppMachine } from './app-machine.ts';
 

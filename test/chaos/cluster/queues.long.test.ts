@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { CLAIMABLE_JOB_SITUATIONS } from '../../../chaos/workloads/claimable-jobs.ts';
-import { JOB_MODEL_SITUATIONS } from '../../../chaos/workloads/job-model/index.ts';
+import { CLAIMABLE_JOB_SITUATIONS } from '../../../chaos/workloads/queues/claimable-jobs.ts';
+import { JOB_MODEL_SITUATIONS } from '../../../chaos/workloads/queues/job-model/index.ts';
 import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
-import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/tracked-jobs.ts';
+import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/queues/tracked-jobs.ts';
 import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 

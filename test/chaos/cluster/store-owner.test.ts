@@ -5,9 +5,9 @@ import { ClusterWatch } from '../../../chaos/invariants/index.ts';
 import { TierWatch } from '../../../chaos/invariants/tier-watch.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
+import { TIERED_NODE, TIERED_TOPIC } from '../../../chaos/workloads/core/tiers/index.ts';
+import { storeOwner } from '../../../chaos/workloads/core/tiers/store-owner.ts';
 import { Recorder } from '../../../chaos/workloads/recorder.ts';
-import { TIERED_NODE, TIERED_TOPIC } from '../../../chaos/workloads/tiers/index.ts';
-import { storeOwner } from '../../../chaos/workloads/tiers/store-owner.ts';
 
 async function withUpload() {
   const world = new SimWorld({ seed: 1 });

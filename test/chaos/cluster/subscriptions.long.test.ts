@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { LOOKUP_SITUATIONS } from '../../../chaos/workloads/lookups.ts';
-import { SUBSCRIPTION_SITUATIONS } from '../../../chaos/workloads/subscriptions/subscription-run.ts';
+import { LOOKUP_SITUATIONS } from '../../../chaos/workloads/live/lookups.ts';
+import { SUBSCRIPTION_SITUATIONS } from '../../../chaos/workloads/live/subscriptions/subscription-run.ts';
 import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TIER_SITUATIONS } from '../../../chaos/workloads/tiers/index.ts';
+import { TIER_SITUATIONS } from '../../../chaos/workloads/core/tiers/index.ts';
 import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 

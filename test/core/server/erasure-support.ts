@@ -3,7 +3,7 @@
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
-import { fileSearch } from '../../../chaos/workloads/erasure.ts';
+import { fileSearch } from '../../../chaos/workloads/core/erasure.ts';
 import '../../../src/client/admin/operations.ts';
 
 export const DEADLINE_MS = 4000;

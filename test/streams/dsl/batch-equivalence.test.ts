@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { batchResults } from '../../../chaos/checker/event-time/batch.ts';
 import { type Case, caseOf, END, type Event, partitionOf } from '../../../chaos/checker/event-time/cases.ts';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import { defineTopology } from '../../../chaos/workloads/event-time/topology.ts';
+import { defineTopology } from '../../../chaos/workloads/streams/event-time/topology.ts';
 import { TestDriver } from '../../../src/streams/dsl/index.ts';
 
 const SEEDS = Number(process.env.STREAM_SEEDS ?? 48);

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
-import { JournalDrill } from '../../../../chaos/workloads/drills/journal-drill.ts';
+import { JournalDrill } from '../../../../chaos/workloads/core/drills/journal-drill.ts';
 import { stampBatch } from '../../../../src/core/protocol/records/record-batch.ts';
 import { Coalesced } from '../../../../src/core/storage/log/files/file-helpers.ts';
 import { decodeFile, encodeFrame, frameBytes } from '../../../../src/core/storage/log/journal/frames.ts';
