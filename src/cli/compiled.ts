@@ -23,6 +23,20 @@ type ModuleFunction = (
   directory: string,
 ) => void;
 
+/** The dependencies of the programs that are only ES modules. */
+const ES_MODULES = ['jose', 'oauth4webapi', 'yargs'];
+const imported = new Map<string, unknown>();
+
+/** Imports the ES modules in advance if `require` cannot load them, as under `--no-experimental-require-module`. */
+export async function importUnrequirable(): Promise<void> {
+  if (process.features.require_module) return;
+  for (const name of ES_MODULES) {
+    const namespace = await import(name);
+    // `require` also prefers the export with this name.
+    imported.set(name, namespace['module.exports'] ?? namespace);
+  }
+}
+
 const DIGEST = 'sha1';
 const DIGEST_BYTES = 20;
 
@@ -49,7 +63,9 @@ export function loadProgram<Exports>(
   const script = new Script(source, { filename: file, ...(cachedData && { cachedData }) });
   const module = { exports: {} as Exports };
   const run = script.runInThisContext() as ModuleFunction;
-  run(module.exports, createRequire(file), module, file, directory);
+  const own = createRequire(file);
+  const require = Object.assign((id: string) => imported.get(id) ?? own(id), own);
+  run(module.exports, require, module, file, directory);
   return {
     exports: module.exports,
     keepCompiled: () => {

@@ -30,6 +30,23 @@ test('the programs require the dependencies that they use', () => {
     expect(program.includes(`"${name}")`), name).toBe(true);
 });
 
+test('the commands run if require cannot load ES modules', async () => {
+  const flag = '--no-experimental-require-module';
+  expect(await run(root, node, flag, 'bin/odradek', 'topics', '--help')).toContain('Show help');
+  expect(await run(root, node, flag, 'bin/cluster', '--help')).toContain('Show help');
+
+  const program = readFileSync(join(root, 'dist/programs/odradek.cjs'), 'utf8');
+  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const names = Object.keys(dependencies).filter((name) => program.includes(`require("${name}")`));
+  const code = `for (const name of ${JSON.stringify(names)}) try { require(name) } catch { console.log(name) }`;
+  // `src/cli/compiled.ts` must list each of these.
+  expect((await run(root, node, flag, '--eval', code)).match(/\S+/g)).toEqual([
+    'jose',
+    'oauth4webapi',
+    'yargs',
+  ]);
+});
+
 test('help is in English in every locale, although the installed yargs has translations', async () => {
   const code = "process.env.LC_ALL = 'de_DE.UTF-8'; require('./dist/programs/launch.cjs').launch('odradek')";
   expect(await run(root, node, '--eval', code, 'odradek', 'topics', '--help')).toContain('Show help');
