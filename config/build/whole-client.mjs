@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { build } from 'esbuild';
 
 /** The entry points that must not load the client. */
@@ -8,26 +7,27 @@ const WITHOUT_CLIENT = /\/(live\/node|outbox\/index|serdes\/index|thread)\.ts$/;
 /**
  * Builds with fewer chunks. esbuild writes one chunk for each set of entry points and lazy modules that share code, and
  * has no option to merge them. Node.js pays for each file, as does a page, because each is compressed separately. So
- * the modules that only ever run beside the client get an import of all of it. See docs/internals/tuning.md for the gain.
- *
- * The source cannot have these imports: the client's entry differs by runtime, and imports those modules itself.
+ * each entry point and lazy module that only ever runs beside the client is loaded through a facade, which exports it
+ * and imports all of the client. See docs/internals/tuning.md for the gain.
  */
 export async function buildWithWholeClient(options, entry) {
   const users = usersOf(entry, (await build({ ...options, write: false })).metafile);
-  const wholeClient = {
-    name: 'whole-client',
-    setup({ onLoad }) {
-      onLoad({ filter: /\.ts$/ }, ({ path }) =>
-        users.includes(path)
-          ? {
-              contents: `${readFileSync(path, 'utf8')}import ${JSON.stringify(resolve(entry))};`,
-              loader: 'ts',
-            }
-          : undefined,
-      );
+  const namespace = 'whole-client';
+  const facades = {
+    name: namespace,
+    setup({ onResolve, onLoad }) {
+      onResolve({ filter: /\.ts$/ }, ({ path, kind, resolveDir }) => {
+        const file = resolve(resolveDir, path);
+        const isRoot = kind === 'entry-point' || kind === 'dynamic-import';
+        return isRoot && users.includes(file) ? { path: relative('.', file), namespace } : undefined;
+      });
+      onLoad({ filter: /^/, namespace }, ({ path }) => ({
+        contents: `export * from ${JSON.stringify(resolve(path))}; import ${JSON.stringify(resolve(entry))};`,
+        resolveDir: '.',
+      }));
     },
   };
-  return build({ ...options, plugins: [...options.plugins, wholeClient] });
+  return build({ ...options, plugins: [...options.plugins, facades] });
 }
 
 /** Returns the entry points and lazy modules that never run without the client. */
