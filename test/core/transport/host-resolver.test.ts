@@ -53,6 +53,20 @@ describe('a slow name server', () => {
     expect(problems).toMatchObject([{ host: 'name', durationMs: 5000 }]);
   });
 
+  test('is asked again at once if its last address has led to another node', async () => {
+    const { server, resolver, resolve, wait } = setUp();
+    await resolve();
+    server.delayMs = 5000;
+    await resolve();
+    await wait(5000);
+    Object.assign(server, { delayMs: 1, address: 'second' });
+    expect(await resolve()).toEqual(['first', 1]);
+    resolver.expire('name');
+    await resolve();
+    await wait(10);
+    expect(await resolve()).toEqual(['second', 1]);
+  });
+
   test('delays a known host only once, and its late response is used afterwards', async () => {
     const { server, resolve, wait } = setUp();
     await resolve();
