@@ -10,8 +10,7 @@ bundle = npx --no-install esbuild $(1).ts --bundle --platform=node --target=node
 run = $(call bundle,$(1),$(2)) && node $(3) $(or $(2),dist/$(1).js)
 
 help:
-	@awk -F':.*## ' '/^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nBenchmarks: %s\n' '$(BENCHMARKS)' | fold -sw 110
+	@awk -F':.*## ' '/^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST) && echo && test/bench/run
 node_modules/.installed: package.json package-lock.json
 	npm ci --ignore-scripts --no-audit --no-fund --loglevel=error && touch $@
 dist/.built: node_modules/.installed esbuild.config.mjs tsconfig.json tsconfig.build.json $(shell find src config/build config/release docs/examples -type f)
@@ -29,22 +28,18 @@ shop: build ## Run a shop with an outbox and change data capture (requires Postg
 	@$(call run,test/examples/shop/main)
 
 ##@ Develop
-
 build: dist/.built ## Install the dependencies and compile to dist/
-
 check: node_modules/.installed ## Check types, lint, formatting, unused code and layer rules
 	@echo "types";   npx --no-install tsc -p tsconfig.json --noEmit --singleThreaded && npx --no-install tsc -p src/console --noEmit --singleThreaded && npx --no-install tsc -p src/core --singleThreaded || { echo "make check: fix the types above."; exit 1; }
 	@echo "lint and format"; npx --no-install biome check . || { echo "make check: 'make format' repairs most of the above; fix the rest by hand."; exit 1; }
 	@echo "unused";  npx --no-install knip --no-progress --no-config-hints || { echo "make check: delete what is listed above, or use it."; exit 1; }
 	@echo "layers, platform, planted bugs"; npx --no-install vitest run test/tidy || { echo "make check: each line above says what to use instead."; exit 1; }
-
 format: node_modules/.installed ## Format the code and apply safe lint fixes
 	npx --no-install biome check --write .
 docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call run,docs/generate/main,dist/docs/generate.js)
-SITE = dist/site
 site: node_modules/.installed ## Build the manual as a site with navigation and search, in dist/site
-	@$(call run,docs/generate/site,dist/docs/site.js) '$(SITE)' && echo "To read it: npx esbuild --servedir='$(SITE)' --serve=127.0.0.1:8000"
+	@$(call run,docs/generate/site,dist/docs/site.js) '$(or $(SITE),dist/site)' && echo "To read it: npx esbuild --servedir='$(or $(SITE),dist/site)' --serve=127.0.0.1:8000"
 surface: build ## Record additions to the public API in its snapshot (ACCEPT_BREAKS=1 also records removals and changes)
 	@UPDATE_SURFACE=1 npx --no-install vitest run test/releases/surface/
 release: node_modules/.installed ## Build the tarball, its SBOM, license notices and checksums in dist/release
@@ -54,45 +49,23 @@ clean: ## Remove dist/ and node_modules/
 	rm -rf dist node_modules coverage
 
 ##@ Test
-
-# ONLY names a directory of test/, such as core/cluster, cluster/raft or raft. The tests in test/core need no build.
-LAYERS = $(patsubst test/%/,%,$(wildcard test/core/*/ test/*/))
-alias.broker = server/apis
-alias.http-api = http
-alias.schema = schemas/serdes
-alias.mirror = mirrors
-alias.backup = backups
-only = $(firstword $(wildcard $(foreach parent,core/ / core/cluster/ core/server/ core/storage/ connectors/ integrations/ live/ queues/ schemas/,\
-	$(subst //,/,test/$(parent))$(or $(alias.$(ONLY)),$(ONLY))/)))
-vitest = npx --no-install vitest run
-
-test: $(if $(ONLY),layer $(if $(filter test/core/%,$(only)),node_modules/.installed,build),build) ## Run the checks and the quick tests (ONLY=raft for one layer, ONLY=core without features, SEED=7)
-ifdef ONLY
-	@$(if $(filter core,$(ONLY)),npx --no-install tsc -p src/core &&) $(vitest) $(only) $(if $(filter core,$(ONLY)),--mode core) --exclude '**/*.long.test.ts'
-else
-	@$(MAKE) --no-print-directory -j2 check test-quick
-endif
+test: $(if $(ONLY),node_modules/.installed,build) ## Run the checks and the quick tests (ONLY=raft for one layer, ONLY=core without features, SEED=7)
+	@$(if $(ONLY),test/run-layer '$(ONLY)',$(MAKE) --no-print-directory -j2 check test-quick)
 test-quick test-rest: build
-	@$(vitest) --mode $(@:test-%=%)
+	@npx --no-install vitest run --mode $(@:test-%=%)
 test-rest: ## Run the slower tests that make test leaves out, except the long ones
-test-all: $(if $(ONLY),layer build) ## Install the test tools, and run everything with new seeds and no skips (several hours; ONLY=cli for one layer)
-	@$(if $(ONLY),$(vitest) $(only),.ci/run --all)
-
+test-all: ## Install the test tools, and run everything with new seeds and no skips (several hours; ONLY=cli for one layer)
+	@$(if $(ONLY),test/run-layer '$(ONLY)' --all,.ci/run --all)
 dist/test/ci/main.js: build
 	@$(call bundle,test/ci/main)
-
-layer:
-	@[ -n "$(only)" ] || { echo ONLY is one of these, or a directory in one: $(LAYERS); exit 2; }
-
 sim_args = $(if $(KEPT),--kept )$(if $(PLAN),--plan '$(PLAN)',$(if $(SEED),--seed $(SEED),--seeds $(or $(SEEDS),200) --base $(or $(SEED_BASE),1))$(if $(SCENARIO), --scenario $(SCENARIO)))$(if $(SHRINK), --shrink)$(if $(TRACE), --trace $(TRACE))
 sim: node_modules/.installed ## Simulate clusters under random faults (SEEDS=200 SEED_BASE=1; SEED=7 replays one, KEPT=1 all past failures)
 	@$(call run,chaos/sim/main,node_modules/.cache/odradek/sim.mjs,--enable-source-maps) $(sim_args) $(SIM_FLAGS)
 sim-long: SIM_FLAGS += --minutes $(or $(MINUTES),10)
 sim-long: sim ## Simulate for a fixed time (MINUTES=10 SEED_BASE=1)
-matrix_rows = $(or $(wildcard test/matrix/features/$(firstword $(subst /, ,$(ONLY))).long.test.ts),test/matrix/features/)
 # Four workers even on two cores, because a cell mostly waits.
 matrix: build ## Run every feature through every event of a deployment's life (ONLY=jobs, ONLY=restore or ONLY=jobs/restore)
-	@npx --no-install vitest run $(matrix_rows) $(if $(ONLY),-t '(^|/)$(ONLY)(/|$$)') --maxWorkers 4 --reporter ./test/matrix/report.ts
+	@npx --no-install vitest run $(or $(wildcard test/matrix/features/$(firstword $(subst /, ,$(ONLY))).long.test.ts),test/matrix/features/) $(if $(ONLY),-t '(^|/)$(ONLY)(/|$$)') --maxWorkers 4 --reporter ./test/matrix/report.ts
 chaos: build ## Inject faults into real processes and check the history (MINUTES=5 SEED=1 ONLY=name)
 	@$(call run,chaos/real/chaos,,--enable-source-maps) --minutes $(or $(MINUTES),5) --seed $(or $(SEED),1) $(if $(ONLY),--only '$(ONLY)') $(CHAOS_FLAGS)
 partial: build ## Inject a partial failure from chaos/real/partial/faults.ts (FAULT=small-mtu-controller; requires root)
@@ -114,22 +87,10 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 	@$(call run,test/compat/librdkafka/main,dist/test/compat/librdkafka.js) "$(ONLY)" "$(SKIP)"
 
 ##@ Measure
-BENCHMARKS = throughput aggregates background backlog backups browser bulk bullmq compaction console end-users failover fairness fanout figures first-add floor groups growth idempotency idle keys \
-	large-view limits logins many-queues members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
-# A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file lists its settings.
-limits.file = coordinator-limits
-limits.flags = --expose-gc --max-old-space-size=1024
-members.file = lost-members
-transactions.file = compare/main
-transactions.args = --only transactions
-# Benchmarks read their settings from the environment. Bash has its own SECONDS and GROUPS, so `env` sets those again.
-benchmark = $(if $(filter $(1),$(BENCHMARKS)),,echo ONLY is one of: $(BENCHMARKS); exit 2;) \
-	$(call bundle,test/bench/$(or $($(1).file),$(1)),dist/test/bench/$(1).js) && \
-	env SECONDS='$(SECONDS)' GROUPS='$(GROUPS)' node $($(1).flags) dist/test/bench/$(1).js $($(1).args)
 bench: build ## Run one of the benchmarks below (ONLY=throughput; make bench-NAME is the same)
-	@$(call benchmark,$(or $(ONLY),throughput))
+	@test/bench/run '$(or $(ONLY),throughput)' '$(SECONDS)' '$(GROUPS)'
 bench-%: build
-	@$(call benchmark,$*)
+	@test/bench/run '$*' '$(SECONDS)' '$(GROUPS)'
 figures: bench-figures ## Measure the start time and idle memory of a cluster
 failover: bench-failover ## Measure how long writes pause when a leader or the controller fails (ROUNDS=20)
 profile: bench-profile ## Profile the CPU time of the nodes under load
