@@ -80,31 +80,35 @@ test('an open transaction neither fails a list nor delays the removal of an olde
   expect(world.nowMs - startMs).toBeLessThan(1_000);
 });
 
-test('a job that fails during a clean keeps both its record and its dead letter', async () => {
-  const { queue, run, work, sleep } = await simulatedQueue(3);
-  work(() => Promise.reject(new UnrecoverableError('bad')));
-  const fail = (jobId: string) =>
-    queue
-      .add(jobId, { jobId })
-      .then(() => queue.waitForJob(jobId))
-      .catch(() => {});
-  await run(fail('early'));
-  const { clean } = StatusTopic.prototype;
-  const spy = vi.spyOn(StatusTopic.prototype, 'clean').mockImplementationOnce(async function (
-    this: StatusTopic,
-    ...args
-  ) {
-    await fail('late');
-    await sleep(500);
-    return await clean.apply(this, args);
-  });
-  onTestFinished(() => spy.mockRestore());
-  const left = async () => [
-    (await queue.listJobs({ state: 'failed' })).jobs.map(({ id }) => id),
-    (await queue.deadLetters.list()).letters.map(({ id }) => id),
-  ];
-  expect(await run(queue.clean({ state: 'failed' }))).toEqual({ count: 1 });
-  expect(await run(left())).toEqual([['late'], ['late']]);
-  expect(await run(queue.clean({ state: 'failed' }))).toEqual({ count: 1 });
-  expect(await run(left())).toEqual([[], []]);
-});
+test.each([0, 100])(
+  'a job that fails during a clean with olderThanMs %i keeps its record and its dead letter',
+  async (olderThanMs) => {
+    const { queue, run, work, sleep } = await simulatedQueue(3);
+    work(() => Promise.reject(new UnrecoverableError('bad')));
+    const fail = (jobId: string) =>
+      queue
+        .add(jobId, { jobId })
+        .then(() => queue.waitForJob(jobId))
+        .catch(() => {});
+    await run(fail('early'));
+    await run(sleep(500));
+    const { clean } = StatusTopic.prototype;
+    const spy = vi.spyOn(StatusTopic.prototype, 'clean').mockImplementationOnce(async function (
+      this: StatusTopic,
+      ...args
+    ) {
+      await fail('late');
+      await sleep(500);
+      return await clean.apply(this, args);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const left = async () => [
+      (await queue.listJobs({ state: 'failed' })).jobs.map(({ id }) => id),
+      (await queue.deadLetters.list()).letters.map(({ id }) => id),
+    ];
+    expect(await run(queue.clean({ state: 'failed', olderThanMs }))).toEqual({ count: 1 });
+    expect(await run(left())).toEqual([['late'], ['late']]);
+    expect(await run(queue.clean({ state: 'failed', olderThanMs }))).toEqual({ count: 1 });
+    expect(await run(left())).toEqual([[], []]);
+  },
+);

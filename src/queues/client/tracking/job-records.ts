@@ -179,8 +179,8 @@ export class JobRecords<V, R> {
       // The dead letters go first, so that a repeated call finds whatever an interrupted one has left.
       for (const [queue, own] of failed?.tokens ?? [])
         await removeDeadLetters(this.#calls, queue, 'purge', 'all', {}, own);
-      // A job that has failed since would lose its record, but keep its dead letter. An age excludes it anyway.
-      const finishedByMs = olderThanMs === 0 ? failed?.lastFinishedAt : undefined;
+      // A job that has failed or reached the age since the listing would lose its record, but keep its dead letter.
+      const finishedByMs = failed && Math.max(1, failed.lastFinishedAt);
       count = await topic.clean(state, olderThanMs, counts[state], finishedByMs);
     }
     if (this.#plain)
