@@ -379,6 +379,7 @@ export class RpcSession {
     if (expected && clusterId && clusterId !== expected)
       throw new Error(`the address belongs to the cluster ${clusterId}, not ${expected}`);
     if (serverId === undefined || nodeId < 0 || nodeId === serverId) return;
+    this.#options.dialer.expire?.(this.#options.url);
     throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
   }
 
