@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../core/platform/assert.ts';
-import { SortedRows } from '../../core/platform/sorted-rows.ts';
+import { SortedRows } from './sorted-rows.ts';
 
 /** The 96-bit hash of an id, as six UTF-16 code units so that it can also be the key of a `Map`. */
 export type Digest = string;

@@ -4,7 +4,6 @@
  */
 
 import type { Timers } from '../../core/platform/ports.ts';
-import { SortedRows } from '../../core/platform/sorted-rows.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../../core/protocol/codecs/compression.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import {
@@ -17,6 +16,7 @@ import {
 import { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
 import { DEAD_LETTER_ID_HEADERS, deadLetterId, deadLetterIdHash } from '../protocol/dead-letter-id.ts';
+import { SortedRows } from '../scheduler/sorted-rows.ts';
 
 /** The number of dead letters in all indexes of a node. Each needs 20 to 40 bytes. */
 const ROWS_MAX = 2_000_000;

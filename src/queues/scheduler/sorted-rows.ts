@@ -3,8 +3,8 @@
  * search makes a logarithmic number of comparisons, and a row needs 4 to 16 bytes.
  */
 
-import { assert } from './assert.ts';
-import { firstIndex } from './binary-search.ts';
+import { assert } from '../../core/platform/assert.ts';
+import { firstIndex } from '../../core/platform/binary-search.ts';
 
 const CHUNK_ROWS = 256;
 const HALF = CHUNK_ROWS / 2;
