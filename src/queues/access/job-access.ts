@@ -13,7 +13,7 @@ import type { RequestContext } from '../../core/server/apis/request-context.ts';
 import { isAdding, mayReopen } from '../jobs/command-checks.ts';
 import type { JobStore } from '../jobs/store/job-store.ts';
 import { excessOfCommand, excessOfRecord, type WrittenRecord } from '../metadata/additions.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
+import { COMMAND_KEY_PREFIX, commandIn } from '../protocol/job-tracking.ts';
 import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 
 /** These commands decide what a stored job runs, or make it run again, in a queue that they do not name. */
@@ -163,14 +163,5 @@ export class JobAccess {
 
   get #principal(): string {
     return principalText(this.#from.caller.principal);
-  }
-}
-
-function commandIn(value: Uint8Array): JobCommand | undefined {
-  try {
-    return decodeCommand(value);
-  } catch {
-    // It counts as any other record.
-    return undefined;
   }
 }

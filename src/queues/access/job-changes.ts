@@ -15,7 +15,7 @@ import { parseJson } from '../jobs/job-format.ts';
 import { DELAY_HEADER, SCHEDULE_PREFIX } from '../protocol/delay-headers.ts';
 import { JOB_COMMAND_NAMES, jobCallActionOf, jobCommandActionOf } from '../protocol/job-actions.ts';
 import type { NewJob } from '../protocol/job-calls.ts';
-import { COMMAND_KEY_PREFIX, decodeCommand } from '../protocol/job-tracking.ts';
+import { COMMAND_KEY_PREFIX, commandIn } from '../protocol/job-tracking.ts';
 import {
   type CallBatch,
   type EncodedCall,
@@ -217,17 +217,11 @@ function hasHeader(cursor: RecordCursor, name: string): boolean {
 
 /** A record that is not a command overwrites what the owner of the queue has stored. */
 function addStatusRecord(changes: JobChanges, cursor: RecordCursor): void {
-  const command = keyOf(cursor).startsWith(COMMAND_KEY_PREFIX) ? commandAt(cursor) : undefined;
+  const { bytes, valueStart, valueEnd } = cursor;
+  const command =
+    keyOf(cursor).startsWith(COMMAND_KEY_PREFIX) && commandIn(bytes.subarray(valueStart, valueEnd));
   if (!command) addKeyed(changes, 'write', cursor);
   else if (isManagingCommand(command)) changes.addCommand(command);
-}
-
-function commandAt({ bytes, valueStart, valueEnd }: RecordCursor): JobCommand | undefined {
-  try {
-    return decodeCommand(bytes.subarray(valueStart, valueEnd));
-  } catch {
-    return undefined;
-  }
 }
 
 /** Only the client knows why it removes dead letters. Those of earlier releases do not say. */

@@ -1,6 +1,5 @@
 /** The commands with which applications and operators add, change and remove jobs. Each can be retried. */
 
-import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { childIdOf } from '../protocol/job-tracking.ts';
 import {
   FLOW_LIMITS,
@@ -17,12 +16,11 @@ import { parseOptions } from './job-format.ts';
 import type { JobMachine } from './job-machine.ts';
 import { replaceContent, supplyContent } from './ticket-commands.ts';
 import { copyOf, isFinal, type JobState, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
-import { APPLIED, IGNORED, rejection, verdict } from './verdicts.ts';
+import { APPLIED, IGNORED, invalid, verdict } from './verdicts.ts';
 
 /** The number of finished jobs that one slice of `clean` skips because they must stay. */
 const SKIPPED_MAX = 2_000;
 
-const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
 const withoutContent = ({ id }: TrackedJob) =>
   invalid(
     `the value of the job ${JSON.stringify(id)} is not stored, because it was added below feature level 18`,

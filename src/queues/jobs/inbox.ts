@@ -4,7 +4,7 @@
  * any size, so its commands are in the store, under a number that the transaction gets here.
  */
 
-import { decodeCommand } from '../protocol/job-tracking.ts';
+import { commandIn } from '../protocol/job-tracking.ts';
 import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.ts';
 import type { Key } from '../trees/keys.ts';
 import { packRow, unpackRow } from '../trees/row-codec.ts';
@@ -64,7 +64,7 @@ export class Inbox {
     }
     const order = this.#trees.nextSequence();
     const transaction = this.transactionOf(producerId) ?? order;
-    const command = commandOf(value);
+    const command = commandIn(value);
     if (transaction === order) this.#open.set([producerId], `${transaction}`);
     this.#commands.set([transaction, order], packRow([key, value]));
     this.#places.set([key, transaction, order], `${producerId}`);
@@ -111,7 +111,7 @@ export class Inbox {
       const [key, value] = this.#recordAt(
         this.#commands.at(this.#commands.rank(transaction), 'keys')?.key as Key,
       );
-      const command = commandOf(value);
+      const command = commandIn(value);
       if (command && !mayRun(command)) return;
       this.#deleteCommitted(key);
       yield [key, command];
@@ -155,13 +155,5 @@ export class Inbox {
       this.#committed.delete(key);
       this.#ended.set(key.slice(1), '');
     }
-  }
-}
-
-function commandOf(value: Uint8Array): JobCommand | undefined {
-  try {
-    return decodeCommand(value);
-  } catch {
-    return undefined;
   }
 }

@@ -1,6 +1,6 @@
 /** The results of job commands. */
 
-import { ERROR_CODE, type KafkaError } from '../../core/protocol/errors/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { JOB_VERDICT, type JobResult } from '../protocol/messages/update-jobs.ts';
 
 export const verdict = (name: keyof typeof JOB_VERDICT, text: string | null = null): JobResult => ({
@@ -14,6 +14,8 @@ export const rejection = ({ errorCode, message }: KafkaError): JobResult => ({
   verdict: JOB_VERDICT.ignored,
   text: message,
 });
+
+export const invalid = (message: string): JobResult => rejection(new KafkaError('INVALID_RECORD', message));
 
 export const APPLIED = verdict('applied');
 export const IGNORED = verdict('ignored');

@@ -145,6 +145,15 @@ export const commandRecord = (
 export const decodeCommand = (value: Uint8Array): JobCommand =>
   commandCodec.decode((readMsgpack(value) as unknown[])[0], new PartsReader([])) as JobCommand;
 
+/** Like `decodeCommand`, but returns undefined if the value is not a command. Any producer may have written it. */
+export function commandIn(value: Uint8Array): JobCommand | undefined {
+  try {
+    return decodeCommand(value);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns the key by which the jobs of a flow name a claimable job. The name of a queue has no colon. */
 export const jobKeyOf = ({ queue, id }: { readonly queue: string; readonly id: string }): string =>
   `${queue}:${id}`;

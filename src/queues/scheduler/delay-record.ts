@@ -1,7 +1,7 @@
 /** Reads the instructions of a record in a delay topic, and builds the records that its move writes. */
 
 import { crc32c } from '../../core/protocol/bytes/crc32c.ts';
-import { readUtf8, utf8Bytes, writeUtf8 } from '../../core/protocol/bytes/utf8.ts';
+import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import type { RecordHeader } from '../../core/protocol/records/record-batch-builder.ts';
 import type { RecordCursor } from '../../core/protocol/records/record-cursor.ts';
 import {
@@ -14,6 +14,7 @@ import {
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
 } from '../protocol/delay-headers.ts';
+import { textBytes } from '../protocol/job-tracking.ts';
 import { type CronRule, nextTick } from './cron.ts';
 import { type DelayEntry, type JobPosition, jobTagOf } from './delay-index.ts';
 import type { Digest } from './due-table.ts';
@@ -26,7 +27,7 @@ export const CATCH_UP_MS = 60_000;
 const TEXT_BYTES_MAX = 256;
 const EMPTY = new Uint8Array(0);
 const MOVED: RecordHeader = { key: DELAY_HEADER.moved, value: EMPTY };
-const NAMES = Object.values(DELAY_HEADER).map((name) => ({ name, bytes: bytesOf(name) }));
+const NAMES = Object.values(DELAY_HEADER).map((name) => ({ name, bytes: textBytes(name) }));
 
 const REWRITTEN: ReadonlySet<string> = new Set([
   DELAY_HEADER.until,
@@ -110,7 +111,7 @@ export class DelayRecord {
   }
 
   get tag(): number {
-    if (this.isSchedule) return crc32c(bytesOf(JSON.stringify(this.rule ?? this.everyMs))) | 0;
+    if (this.isSchedule) return crc32c(textBytes(JSON.stringify(this.rule ?? this.everyMs))) | 0;
     const id = this.#jobId;
     return id ? jobTagOf(id, this.retryId !== undefined) : 0;
   }
@@ -133,7 +134,7 @@ export class DelayRecord {
     const { partition } = this;
     const dueMs = entry.dueMs === IMMEDIATE ? this.dueMs : entry.dueMs;
     const named = this.#jobId ?? this.key;
-    const id = this.isSchedule ? bytesOf(`${readUtf8(named)}@${dueMs}`) : named;
+    const id = this.isSchedule ? textBytes(`${readUtf8(named)}@${dueMs}`) : named;
     const headers = this.headers.filter(
       ({ key }) => !key.startsWith(DELAY_HEADER_PREFIX) && key !== JOB_ID_HEADER && key !== JOB_DUE_HEADER,
     );
@@ -269,18 +270,12 @@ export class DelayRecord {
 
 export const textHeader = (key: string, value: string | number): RecordHeader => ({
   key,
-  value: bytesOf(String(value)),
+  value: textBytes(String(value)),
 });
 
 function positionOf(text: string): JobPosition {
   const [topicId = '', partition, offset] = text.split(':');
   return { topicId, partition: Number(partition), offset: Number(offset) };
-}
-
-function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Bytes(text));
-  writeUtf8(bytes, 0, text);
-  return bytes;
 }
 
 /** Decodes a header name. The names of instructions are recognized without allocating a string. */

@@ -38,6 +38,7 @@ export interface WriterHost {
   sendToCoordinator<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
 }
 
+/** The producer of an open transaction. */
 export interface TransactionProducer {
   readonly transactionalId: string;
   readonly producerId: number;

@@ -1,13 +1,7 @@
 /** The interface between a share partition and the code that moves its records to other topics. */
 
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
-
-/** The producer of an open transaction. */
-export interface TransactionProducer {
-  readonly transactionalId: string;
-  readonly producerId: number;
-  readonly producerEpoch: number;
-}
+import type { TransactionProducer } from '../scheduler/transactional-writer.ts';
 
 /** The destination of a move: the dead-letter topic, or the queue's delay topic for a long backoff. */
 export type MoveKind = 'dead' | 'delay';

@@ -2,7 +2,7 @@
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { OffsetRange } from '../metadata/share-ranges.ts';
-import type { TransactionProducer } from './move-source.ts';
+import type { TransactionProducer } from '../scheduler/transactional-writer.ts';
 import type { PendingTransaction } from './range-list.ts';
 import type { StateWrite } from './state-writer.ts';
 import type { ShareWindow } from './window.ts';

@@ -13,13 +13,13 @@ import {
   DEAD_LETTER_IDS_PER_REQUEST_MAX,
   FindDeadLetters,
 } from '../../protocol/messages/find-dead-letters.ts';
-import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
-import { checkOwner, foreignTopics } from '../ownership.ts';
+import { checkQueueName } from '../names.ts';
+import { checkOwner } from '../ownership.ts';
 import { deadLetterOf, filterOf, invalid, jobOf, Matcher, parsePosition } from './dead-letter-records.ts';
 import { LetterOwners } from './letter-owners.ts';
 import {
   atLeader,
-  findTopic,
+  jobTopics,
   offsetOf,
   type PartitionRef,
   partitionsOf,
@@ -96,15 +96,6 @@ async function countIn(calls: AdminCalls, of: DeadPartition): Promise<number> {
   throw new ClientError('TIMED_OUT', 'the leader is still counting the records', { retriable: true });
 }
 
-/** Returns the partitions that hold a queue's jobs, highest priority first. */
-async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
-  const names = queueTopicNames(queue);
-  const foreign = await foreignTopics(calls, queue, ['high', 'low']);
-  const own = PRIORITIES.filter((priority) => !foreign.some(({ role }) => role === priority));
-  const topics = await Promise.all(own.map((priority) => findTopic(calls, names[priority])));
-  return topics.flatMap(partitionsOf);
-}
-
 interface RemovalOptions extends RemoveDeadLettersOptions {
   /** Gets each dead letter that this call has removed, and none that another operator took first. */
   readonly onRemoved?: ((letter: DeadLetter) => void) | undefined;
@@ -128,7 +119,7 @@ export async function removeDeadLetters(
   await checkOwner(calls, queue, 'dead');
   // Fail at once if the queue is gone. The producer would wait for its topic to appear.
   if (action === 'redrive') await describeTopics(calls, [queue]);
-  const targets = action === 'redrive' ? await jobPartitions(calls, queue) : undefined;
+  const targets = action === 'redrive' ? (await jobTopics(calls, queue)).flatMap(partitionsOf) : undefined;
   const owners = new LetterOwners(calls, queue);
   const isRemovable = (letter: DeadLetter) => {
     if (!matcher.matches(letter) || tokens?.has(trackingOf(letter.headers)?.token ?? '') === false)

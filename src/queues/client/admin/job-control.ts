@@ -20,8 +20,7 @@ import {
 import { type JobContent, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import { lookupId, withoutTracking } from '../adding/job-options.ts';
-import { checkQueueName, PRIORITIES, queueTopicNames } from '../names.ts';
-import { foreignTopics } from '../ownership.ts';
+import { checkQueueName, queueTopicNames } from '../names.ts';
 import {
   hasStatusTopic,
   isClaimable,
@@ -35,7 +34,7 @@ import { contentOf, type DelayEntry, delayEntries, delayedIdOf, targetOf } from 
 import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';
 import type { ListedJob } from './job-types.ts';
 import { discardJobs, jobsIn, spanEndOf } from './jobs.ts';
-import { findTopic, offsetOf, type PartitionRef, partitionsOf } from './partition-reads.ts';
+import { findTopic, jobTopics, offsetOf, type PartitionRef, partitionsOf } from './partition-reads.ts';
 import type { DeadLetter } from './types.ts';
 
 const DRAIN_OPTIONS = object({ ...CALL_RULES, delayed: ofType('boolean') });
@@ -278,10 +277,7 @@ const headerOf = (headers: readonly RecordHeader[], name: string): Uint8Array | 
 /** Returns the partitions that hold a queue's jobs, highest priority first. */
 export async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
   checkQueueName(queue);
-  const names = queueTopicNames(queue);
-  const foreign = await foreignTopics(calls, queue, ['high', 'low']);
-  const own = PRIORITIES.filter((priority) => !foreign.some(({ role }) => role === priority));
-  const topics = await Promise.all(own.map((priority) => findTopic(calls, names[priority])));
+  const topics = await jobTopics(calls, queue);
   if (!topics.some((topic) => topic?.name === queue))
     throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${queue}"`);
   return topics.flatMap(partitionsOf);

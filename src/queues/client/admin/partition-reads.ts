@@ -31,6 +31,8 @@ import {
   splitBatches,
 } from '../../../core/protocol/records/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../core/protocol/records/record-decoder.ts';
+import { PRIORITIES, queueTopicNames } from '../names.ts';
+import { foreignTopics } from '../ownership.ts';
 
 const FETCH_BYTES = 256 * 1024;
 
@@ -51,6 +53,14 @@ export async function findTopic(
     if (isUnknownTopic(error)) return undefined;
     throw error;
   }
+}
+
+/** Looks up the topics that hold a queue's jobs, highest priority first. A missing topic is undefined. */
+export async function jobTopics(calls: AdminCalls, queue: string): Promise<(TopicDescription | undefined)[]> {
+  const names = queueTopicNames(queue);
+  const foreign = await foreignTopics(calls, queue, ['high', 'low']);
+  const own = PRIORITIES.filter((priority) => !foreign.some(({ role }) => role === priority));
+  return await Promise.all(own.map((priority) => findTopic(calls, names[priority])));
 }
 
 export const partitionsOf = (topic: TopicDescription | undefined): PartitionRef[] =>

@@ -15,7 +15,7 @@ import { parseJson } from '../job-format.ts';
 import type { JobTable } from '../job-table.ts';
 import type { JobState } from '../tracked-job.ts';
 import type { JobPage } from '../tracked-store.ts';
-import { APPLIED, IGNORED, rejection, UNTRACKED, verdict } from '../verdicts.ts';
+import { APPLIED, IGNORED, invalid, rejection, UNTRACKED, verdict } from '../verdicts.ts';
 import { addJobs, checkJobs } from './adding.ts';
 import type { ClaimStore } from './claim-store.ts';
 import { type ClaimableJob, textOf } from './claimable-job.ts';
@@ -24,7 +24,6 @@ import { isAffected, mayOvertake } from './overtaking.ts';
 import { isScheduled, jobsUntil, removeJob } from './removal.ts';
 import { delay, promote, reprioritize, retry } from './waiting.ts';
 
-const invalid = (message: string) => rejection(new KafkaError('INVALID_RECORD', message));
 const isClaimable = (state: string): state is ClaimableState => CLAIMABLE_STATES.includes(state as never);
 
 /** Runs a command that `checkCommand` has accepted, on whichever kind of job it concerns. */

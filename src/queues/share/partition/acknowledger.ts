@@ -3,8 +3,8 @@
 import { KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { overlapping } from '../../metadata/share-ranges.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import type { TransactionProducer } from '../../scheduler/transactional-writer.ts';
 import type { Acknowledgement } from '../acknowledgements.ts';
-import type { TransactionProducer } from '../move-source.ts';
 import { type Holder, sizeOf } from '../range-list.ts';
 import type { ShareSession } from '../sessions.ts';
 import { type NotHeld, type Now, STORE_LEASE_AFTER_MS } from '../window.ts';

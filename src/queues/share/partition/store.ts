@@ -6,7 +6,7 @@ import { ERROR_CODE, errorDefinition } from '../../../core/protocol/errors/error
 import type { ReplicaLog } from '../../../core/storage/replication/types.ts';
 import { type SharePartitionImage, sharePartitionOf } from '../../metadata/sections/share-state.ts';
 import { type OffsetRange, overlapping } from '../../metadata/share-ranges.ts';
-import type { TransactionProducer } from '../move-source.ts';
+import type { TransactionProducer } from '../../scheduler/transactional-writer.ts';
 import { PendingWrites, type TransactionalRecords } from '../pending-writes.ts';
 import { type Range, sizeOf } from '../range-list.ts';
 import type { StateWrite } from '../state-writer.ts';
