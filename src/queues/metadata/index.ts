@@ -5,12 +5,6 @@ import { groupConfigs } from '../../core/cluster/metadata/sections/group-configs
 import { topicOrigins } from '../../core/cluster/metadata/sections/topic-origins.ts';
 import type { TopicImage } from '../../core/cluster/metadata/sections/topics.ts';
 import { linksQueues, preparesQueue } from './additions.ts';
-import {
-  checkDelayConfigs,
-  checkDelayPartitions,
-  delayDefaultsFor,
-  hasDelayTargets,
-} from './delay-topics.ts';
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from './job-offsets.ts';
 import { isFollower } from './priority-leaders.ts';
 import { isQueue, queueOf } from './queue-topics.ts';
@@ -19,7 +13,7 @@ import { queueLimiters } from './sections/queue-limiters.ts';
 import { retiredJobTopics } from './sections/retired-job-topics.ts';
 import { shareState } from './sections/share-state.ts';
 import { ownerValuesOf, shareConfigOf } from './share-config.ts';
-import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
+import { checkConfigs, checkPartitions, delayDefaultsFor, hasDelayTargets } from './topic-rules.ts';
 
 declare module '../../core/cluster/metadata/sections/index.ts' {
   interface FeatureSections {
@@ -40,15 +34,9 @@ export const QUEUE_METADATA: MetadataFeature = {
     isOwner: isQueue,
     placesLeaders: isFollower,
     impliedConfigs: delayDefaultsFor,
-    checkConfigs(changes, existing) {
-      checkDelayConfigs(changes, existing);
-      checkStatusConfigs(changes, existing);
-    },
+    checkConfigs,
     defaultPartitions: (configs) => (hasDelayTargets(configs) ? 1 : undefined),
-    checkPartitions(configs, count) {
-      if (hasDelayTargets(configs)) checkDelayPartitions(count);
-      if (hasJobTargets(configs)) checkStatusPartitions(count);
-    },
+    checkPartitions,
     afterNewTopic: skipUsedOffsets,
     beforeNewPartitions: skipLostOffsets,
     beforeTopicRemoval: (image, topic) => retireOffsets(image, [topic]),
