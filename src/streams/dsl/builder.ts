@@ -26,6 +26,7 @@ import {
 } from './captured.ts';
 import { checkOptions, serdeRules, type ViewOptions, viewModeOf } from './options.ts';
 import { StreamChain } from './stream-chain.ts';
+import { SOURCE_TRAITS } from './traits.ts';
 
 /** How to read a topic as a table. */
 export interface TableSourceOptions<V, K = Key> extends SourceOptions<V, K> {
@@ -193,14 +194,9 @@ export class StreamsBuilder<E extends number = number> {
     };
     const node: Node = { label: 'source', inputs: [], source, operator };
     return new StreamChain(this.#graph, this.#graph.add(node), {
+      ...SOURCE_TRAITS,
       partitioned: isText,
       typed: !isText,
-      windows: false,
-      filtered: false,
-      order: 'log',
-      isShuffled: false,
-      isUnstable: false,
-      hasOrigins: true,
       untimedTombstones: tombstones && source.extractsTime === true,
     });
   }

@@ -15,7 +15,7 @@ import type { Operator } from '../topology/node.ts';
 import { checkOptions } from './options.ts';
 import { StreamChain } from './stream-chain.ts';
 import { TableChain } from './table-chain.ts';
-import { step } from './traits.ts';
+import { SOURCE_TRAITS, step } from './traits.ts';
 
 /** How to read the topic of a PostgreSQL source as a table. */
 export interface CapturedOptions<Row> {
@@ -94,14 +94,9 @@ export function capturedStreamOf<Row>(
   const source = capturedSourceOf(topic, options, graph.client);
   const records = graph.add({ label: 'source', inputs: [], source, operator: capturedRecords });
   return new StreamChain(graph, step(graph, records, capturedEvents(topic)), {
+    ...SOURCE_TRAITS,
     partitioned: false,
     typed: true,
-    windows: false,
-    filtered: false,
-    order: 'log',
-    isShuffled: false,
-    isUnstable: false,
-    hasOrigins: true,
     untimedTombstones: false,
   });
 }

@@ -40,6 +40,16 @@ export interface Traits {
   readonly untimedTombstones: boolean;
 }
 
+/** The traits of all records that come straight from a topic. */
+export const SOURCE_TRAITS = {
+  windows: false,
+  filtered: false,
+  order: 'log',
+  isShuffled: false,
+  isUnstable: false,
+  hasOrigins: true,
+} as const satisfies Partial<Traits>;
+
 /** A point in a graph at which the records of a stream pass. */
 export interface Flow {
   readonly graph: Graph;

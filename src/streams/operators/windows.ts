@@ -112,6 +112,13 @@ class OpenWindows {
     this.#emit(slot.key, slot.start, slot.end, row);
   }
 
+  /** Adds a value to a window, and creates the window if it has no row yet. */
+  add(key: string, start: number, end: number, value: unknown, timestamp: number): void {
+    const slot = this.rows.find(key, start, end);
+    if (slot) this.update(slot, value, timestamp);
+    else this.create(key, start, end, this.plus(null, value, timestamp));
+  }
+
   retract(slot: Slot): void {
     this.rows.remove(slot);
     if (this.#updates !== DISCARD) this.#updates(windowKey(slot.key, slot.start, slot.end), null, slot.end);
@@ -139,11 +146,8 @@ function fixedWindows(
   return (key, value, timestamp) => {
     const earliest = Math.max(0, Math.max(timestamp, windows.clock.watermark) - sizeMs + stepMs);
     const firstStart = Math.floor(earliest / stepMs) * stepMs;
-    for (let start = firstStart; start <= timestamp; start += stepMs) {
-      const slot = windows.rows.find(key, start, start + sizeMs);
-      if (slot) windows.update(slot, value, timestamp);
-      else windows.create(key, start, start + sizeMs, windows.plus(null, value, timestamp));
-    }
+    for (let start = firstStart; start <= timestamp; start += stepMs)
+      windows.add(key, start, start + sizeMs, value, timestamp);
     if (firstStart > timestamp) return false;
     const missesClosedWindow = firstStart > 0 && timestamp < firstStart - stepMs + sizeMs;
     if (missesClosedWindow) context.host.dropped('late', name);
@@ -163,11 +167,8 @@ function cumulatingWindows(
     if (!windows.isOpen(start + sizeMs)) return false;
     const endAfter = (time: number): number => (Math.floor(time / stepMs) + 1) * stepMs;
     const firstEnd = endAfter(Math.max(timestamp, windows.clock.watermark));
-    for (let end = firstEnd; end <= start + sizeMs; end += stepMs) {
-      const slot = windows.rows.find(key, start, end);
-      if (slot) windows.update(slot, value, timestamp);
-      else windows.create(key, start, end, windows.plus(null, value, timestamp));
-    }
+    for (let end = firstEnd; end <= start + sizeMs; end += stepMs)
+      windows.add(key, start, end, value, timestamp);
     if (firstEnd > endAfter(timestamp)) context.host.dropped('late', name);
     return true;
   };
@@ -178,9 +179,7 @@ function calendarWindows(windows: OpenWindows, window: Window): Assign {
   return (key, value, timestamp) => {
     const [start, end] = calendar.boundsOf(timestamp);
     if (!windows.isOpen(end)) return false;
-    const slot = windows.rows.find(key, start, end);
-    if (slot) windows.update(slot, value, timestamp);
-    else windows.create(key, start, end, windows.plus(null, value, timestamp));
+    windows.add(key, start, end, value, timestamp);
     return true;
   };
 }
