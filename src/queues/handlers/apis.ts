@@ -23,11 +23,12 @@ import {
   alterShareGroupOffsets,
   deleteShareGroupOffsets,
   describeShareGroupOffsets,
+  discardShareRecords,
+  listShareRecords,
   shareGroupDescribe,
   shareGroupHeartbeat,
   writeShareState,
 } from './share-groups.ts';
-import { discardShareRecords, listShareRecords } from './share-records.ts';
 import { describeJobs, listJobs, updateJobs } from './tracked-jobs.ts';
 
 const REMOVING_CALLS: ReadonlySet<string> = new Set<JobChange>([

@@ -1,8 +1,8 @@
-/** The share group APIs that the group coordinator serves (KIP-932). */
+/** The share group APIs (KIP-932). The group coordinator serves most, and a partition's leader lists and discards records. */
 
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { rejectionFor } from '../../core/protocol/errors/rejection.ts';
-import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
 import { denialOf } from '../../core/server/apis/auth/access-control.ts';
 import { withOperations } from '../../core/server/apis/auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../../core/server/apis/auth/hidden-topics.ts';
@@ -19,6 +19,7 @@ import { DescribeShareGroupOffsets } from '../protocol/messages/describe-share-g
 import { RunJobCalls } from '../protocol/messages/job-calls.ts';
 import { ShareGroupDescribe } from '../protocol/messages/share-group-describe.ts';
 import { ShareGroupHeartbeat } from '../protocol/messages/share-group-heartbeat.ts';
+import { DiscardShareRecords, ListShareRecords } from '../protocol/messages/share-records.ts';
 import { workerLimitIn } from '../protocol/messages/worker-limits.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 
@@ -75,3 +76,27 @@ export const deleteShareGroupOffsets = serves(DeleteShareGroupOffsets, (context,
 export const writeShareState = serves(WriteShareState, (context, request) =>
   context.shareCoordinator.write(request),
 );
+
+export const listShareRecords = serves(ListShareRecords, async (context, request) => ({
+  ranges: await context.shares.list(topicIdOf(context, request.topic), request),
+}));
+
+export const discardShareRecords = serves(
+  DiscardShareRecords,
+  async (context, { groupId, topic, partition, ranges, onlyBackoff, failed, onlyUndelivered }) => {
+    requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'discarding jobs requires');
+    return {
+      discarded: await context.shares.discard(groupId, topicIdOf(context, topic), partition, ranges, {
+        onlyBackoff,
+        failed,
+        onlyUndelivered,
+      }),
+    };
+  },
+);
+
+function topicIdOf(context: BrokerContext, name: string): string {
+  const topic = context.image().topicByName(name);
+  if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+  return topic.id;
+}

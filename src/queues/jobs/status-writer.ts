@@ -6,10 +6,10 @@ import { outsideIsolation } from '../../core/platform/isolation.ts';
 import { atMost } from '../../core/platform/time/retry.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
+import { RecordBatchBuilder } from '../../core/protocol/records/record-batch-builder.ts';
 import type { Partition } from '../../core/storage/replication/partition.ts';
 import type { PartitionLeader } from '../../core/storage/replication/partition-leader.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
-import { batchesOf, groupsOf } from './batches.ts';
 import type { JobHost } from './host.ts';
 import type { Effects } from './job-machine.ts';
 import { RELAY_WAIT_MS, type Relay } from './relay.ts';
@@ -18,6 +18,10 @@ import type { StatusReplica } from './store/status-replica.ts';
 const WRITE_TIMEOUT_MS = 5_000;
 /** Deleting this key changes nothing, but its replication proves that the store is current and durable. */
 const BARRIER_KEY = 'odradek.barrier';
+/** A batch ends with the group that brings it to this size. */
+const BATCH_BYTES = 64 * 1024;
+/** The most that a record or header adds to its key and value. */
+const OVERHEAD_BYTES = 30;
 
 interface Unconfirmed extends Effects {
   /** The keys of the records that list the withdrawals. */
@@ -205,4 +209,39 @@ export class StatusWriter {
   get #topic(): TopicImage {
     return this.#replica.jobs.topic;
   }
+}
+
+/** Packs records into batches. Each group stays in one batch, because a failover keeps all records of a batch or none. */
+function batchesOf(groups: readonly (readonly RecordContent[])[], timestamp: number): Uint8Array[] {
+  const batches: Uint8Array[] = [];
+  let builder: RecordBatchBuilder | undefined;
+  for (const group of groups) {
+    builder ??= new RecordBatchBuilder({
+      sizeBytesMax: Number.POSITIVE_INFINITY,
+      sizeBytesHint: Math.min(BATCH_BYTES, groups.reduce((sum, { length }) => sum + length, 0) * 400),
+    });
+    for (const { key, value, headers = [] } of group) builder.tryAppend({ timestamp, key, value, headers });
+    if (builder.sizeBytes < BATCH_BYTES) continue;
+    batches.push(builder.build());
+    builder = undefined;
+  }
+  if (builder) batches.push(builder.build());
+  return batches;
+}
+
+/** Returns the records as one group, unless a topic with this `max.message.bytes` would reject that. */
+function groupsOf(records: RecordContent[], maxMessageBytes: number): RecordContent[][] {
+  const groups: RecordContent[][] = [];
+  const bytesMax = Math.max(maxMessageBytes - 2 * BATCH_BYTES, maxMessageBytes / 2);
+  let [start, bytes] = [0, 0];
+  for (const [at, { key, value, headers = [] }] of records.entries()) {
+    let size = OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
+    for (const header of headers)
+      size += OVERHEAD_BYTES + 3 * header.key.length + (header.value?.length ?? 0);
+    bytes += size;
+    if (bytes <= bytesMax || at === start) continue;
+    groups.push(records.slice(start, at));
+    [start, bytes] = [at, size];
+  }
+  return [...groups, start === 0 ? records : records.slice(start)];
 }

@@ -1,9 +1,11 @@
-/** Reads the entries of a queue's delay topic, page by page. */
+/** Reads the entries of a queue's delay topic, page by page, and promotes them. */
 
 import type { AdminCalls } from '../../../core/client/admin/calls.ts';
 import { only } from '../../../core/client/admin/retry.ts';
 import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
+import { KafkaError } from '../../../core/protocol/errors/errors.ts';
+import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { textBytes, trackingOf } from '../../protocol/job-tracking.ts';
 import {
@@ -11,9 +13,12 @@ import {
   DELAYED_PAGE_ENTRIES_MAX,
   ListDelayedRecords,
 } from '../../protocol/messages/list-delayed-records.ts';
-import { queueTopicNames } from '../names.ts';
+import { PromoteDelayedRecords } from '../../protocol/messages/promote-delayed-records.ts';
+import { lookupId } from '../adding/job-options.ts';
+import { checkQueueName, queueTopicNames } from '../names.ts';
 import { checkOwner } from '../ownership.ts';
-import { findTopic } from './partition-reads.ts';
+import { unsupported } from '../unsupported.ts';
+import { atLeader, findTopic, partitionsOf } from './partition-reads.ts';
 
 export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
 
@@ -120,4 +125,26 @@ async function requestPage(calls: AdminCalls, request: PageRequest) {
 export function textOf({ headers }: DelayEntry, name: string): string | undefined {
   const value = headers.findLast(({ key }) => key === name)?.value;
   return value ? readUtf8(value) : undefined;
+}
+
+/**
+ * Ends the delay or the long backoff of an untracked job. Returns true once the job is in its queue, and false if the
+ * delay topic has no job with this id. That includes a job that an earlier request has promoted, if its response was lost.
+ */
+export async function promoteDelayed(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
+  checkQueueName(queue);
+  const request = { topic: queueTopicNames(queue).delayed, id: lookupId(id) };
+  const [of] = partitionsOf(await findTopic(calls, request.topic));
+  if (!of) return false;
+  await checkOwner(calls, queue, 'delayed');
+  try {
+    return (
+      await atLeader(calls, of, (leader, _metadata, _topicId, attempt) =>
+        calls.cluster.send(leader, PromoteDelayedRecords, request, attempt),
+      )
+    ).promoted;
+  } catch (error) {
+    const isTooOld = error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION';
+    throw isTooOld ? unsupported(FEATURE_LEVEL.jobRecords, 'promoting a job requires') : error;
+  }
 }

@@ -22,11 +22,11 @@ import {
   timingOf,
 } from '../adding/job-options.ts';
 import { removeDeadLetters } from '../admin/dead-letters.ts';
+import { promoteDelayed } from '../admin/delay-entries.ts';
 import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/job-control.ts';
 import { joined, mapped, NO_JOBS } from '../admin/pages.ts';
 import { awaitPendingLetters } from '../admin/pending-letters.ts';
 import { isDenied, type PlainJob, PlainJobs } from '../admin/plain-jobs.ts';
-import { promoteDelayed } from '../admin/promote.ts';
 import { TrackedRemoval } from '../admin/tracked-removal.ts';
 import type { QueueContext } from '../context.ts';
 import { LetterRetries } from '../dead-letters/letter-retries.ts';
