@@ -4,44 +4,12 @@ import { markdownTable } from './markdown.ts';
 
 const PAGE = 'docs/reference/figures.md';
 
-interface Comparison {
-  readonly heading: string;
-  /** The start of the titles of our column and the peer's. */
-  readonly columns: readonly [ours: string, theirs: string];
-  readonly peer: string;
-  readonly rows: readonly (readonly [title: string, row: string, unit: string])[];
-}
+/** The titles of the rows in "The main job" for the clients that run on Kafka. */
+const KAFKA_CLIENTS = ["Confluent's client", '@platformatic/kafka', 'kafkajs'];
+const ONLY_ODRADEK_SYNCS = 'Odradek syncs, Kafka does not';
+const BOTH_SYNC = 'Both sync';
 
-const COMPARISONS: readonly Comparison[] = [
-  {
-    heading: 'Comparison with Apache Kafka',
-    columns: ['Odradek', 'Apache Kafka'],
-    peer: 'Kafka',
-    rows: [
-      ['Bulk produce, 1 KiB records', 'produce 1 KiB', 'records/s'],
-      ['The same with 100-byte records', 'produce 100 B', 'records/s'],
-      ['The same with 16 KiB records', 'produce 16 KiB', 'records/s'],
-      ['Bulk consume, 1 KiB records', 'kcat reads 1 KiB without pauses', 'records/s'],
-      ['100 callers that each await a record, one partition', '100 callers, 1 partition', 'records/s'],
-      ['The same with 100 partitions', '100 callers, 100 partitions', 'records/s'],
-      ['Median acknowledgement latency at 1,000 records/s', 'send to ack, 1,000/s, p50', 'ms'],
-      ['Pause in writes after a leader is killed', 'SIGKILL of a leader: pause', 'ms'],
-      ['Memory of an idle node', 'idle memory of a node', 'MB'],
-    ],
-  },
-  {
-    heading: 'Queues',
-    columns: ['Odradek', 'BullMQ'],
-    peer: 'BullMQ on Valkey',
-    rows: [
-      ['Jobs of 50 callers', '50 callers, concurrency 50', 'jobs/s'],
-      ['The same with `jobId`', '50 callers with `jobId`', 'jobs/s'],
-      ['Jobs of one caller', 'One caller, concurrency 1', 'jobs/s'],
-      ['The same with `jobId`', 'One caller with `jobId`', 'jobs/s'],
-      ['Server CPU for 1,000 idle queues, in % of a core', 'Server', ''],
-    ],
-  },
-];
+type Results = readonly [odradek: string, peer: string, syncs: string];
 
 /**
  * Returns a cell from the tables under a heading.
@@ -57,18 +25,49 @@ export function figureOf(page: string, heading: string, row: string, column: str
   throw new Error(`${PAGE} has no row "${row}" with a column "${column}" under "${heading}"`);
 }
 
+/** Compares Odradek's client on Odradek with the fastest Node.js client on Kafka. */
+function mainJob(page: string, column: string): Results {
+  // A cell has the median, followed by the range in parentheses.
+  const median = (client: string) => figureOf(page, 'The main job', client, column).replace(/ \(.*/, '');
+  const rate = (client: string) => Number(median(client).replaceAll(',', ''));
+  const fastest = KAFKA_CLIENTS.reduce((best, client) => (rate(client) > rate(best) ? client : best));
+  return [
+    `${median('Odradek')} records/s`,
+    `Kafka with ${fastest}: ${median(fastest)} records/s`,
+    ONLY_ODRADEK_SYNCS,
+  ];
+}
+
+function againstKafka(page: string, row: string): Results {
+  const cell = (column: string) => figureOf(page, 'Comparison with Apache Kafka', row, column);
+  const unit = cell('unit');
+  return [`${cell('Odradek')} ${unit}`, `Kafka: ${cell('Apache Kafka')} ${unit}`, ONLY_ODRADEK_SYNCS];
+}
+
+function againstBullmq(page: string, row: string): Results {
+  const cell = (column: string) => figureOf(page, 'Queues', row, column);
+  return [`${cell('Odradek')} jobs/s`, `BullMQ on Valkey: ${cell('BullMQ')} jobs/s`, BOTH_SYNC];
+}
+
+function bullmqOnOdradek(page: string): Results {
+  const ratio = (row: string) => figureOf(page, 'BullMQ on Odradek', row, 'Jobs per second');
+  const [many, one] = [ratio('50 callers, concurrency 50'), ratio('One caller, concurrency 1')];
+  return [`${many} with 50 callers, ${one} with one`, 'BullMQ on Valkey: 1', BOTH_SYNC];
+}
+
 export function headlineFigures(): string {
   const page = readFileSync(PAGE, 'utf8');
-  const compared = COMPARISONS.flatMap(({ heading, columns, peer, rows }) =>
-    rows.map(([title, row, unit]) => [
-      title,
-      ...columns.map((column) => `${figureOf(page, heading, row, column)} ${unit}`.trim()),
-      peer,
-    ]),
-  );
-  const loaded = figureOf(page, 'Steady load', 'Memory of the largest node', 'Result');
   return markdownTable(
-    ['', 'Odradek', "Peer's result", 'Peer'],
-    [...compared, ['Memory of a node under a light, steady load', loaded, '', '']],
+    ['Load', 'Odradek', 'Peer', 'Sync to disk before the acknowledgement'],
+    [
+      ['Node.js: 100 callers produce while a group consumes', ...mainJob(page, '100 callers')],
+      ['Node.js: one caller produces while a group consumes', ...mainJob(page, 'One caller')],
+      ['Bulk produce, 100-byte records', ...againstKafka(page, 'produce 100 B')],
+      ['Bulk consume, 1 KiB records', ...againstKafka(page, 'kcat reads 1 KiB without pauses')],
+      ['Pause in writes after a leader is killed', ...againstKafka(page, 'SIGKILL of a leader: pause')],
+      ['Job queue, 50 callers', ...againstBullmq(page, '50 callers, concurrency 50')],
+      ['Job queue, one caller', ...againstBullmq(page, 'One caller, concurrency 1')],
+      ["BullMQ's API on Odradek, relative throughput", ...bullmqOnOdradek(page)],
+    ],
   );
 }

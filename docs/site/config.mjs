@@ -3,6 +3,10 @@ import site from './site.json';
 
 const API = '/docs/reference/client/';
 
+/** The use cases repeat pages of other sections. Listing a page twice would break its "Previous" and "Next" links. */
+const USE_CASES = { text: 'Use cases', link: '/docs/#use-cases' };
+const sections = site.sidebar.filter(({ text }) => text !== USE_CASES.text);
+
 /** In the default theme, long names push the last column of a reference table out of sight. */
 const WIDE_TABLES = `
 #app .VPDoc .content-container { max-width: 1000px }
@@ -47,10 +51,13 @@ export default {
     },
   },
   themeConfig: {
-    nav: site.sidebar.map(({ text, items: [first] }) => ({ text, link: first.link ?? first.items[0].link })),
+    nav: [
+      ...sections.map(({ text, items: [first] }) => ({ text, link: first.link ?? first.items[0].link })),
+      USE_CASES,
+    ],
     // Most pages belong to the API reference, and each would contain a copy of the whole navigation.
     sidebar: {
-      '/': site.sidebar,
+      '/': sections,
       [API]: [
         { text: 'Manual', link: '/docs/' },
         { text: 'Client API', link: API },

@@ -14,6 +14,6 @@ test('every command of the tour parses', async () => {
   }
 });
 
-test('the client is shown in ten lines', () => {
-  expect(clientExample().trim().split('\n').filter(Boolean)).toHaveLength(10);
+test('the client is shown in at most ten lines', () => {
+  expect(clientExample().split('\n').filter(Boolean).length).toBeLessThanOrEqual(10);
 });

@@ -1,5 +1,5 @@
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from '../../src/cli/cluster/ports.ts';
 import { root, runBin } from './support/bin.ts';
-import { clientExample, tourCommands } from './support/readme.ts';
+import { clientExample, shownOutput, tourCommands } from './support/readme.ts';
 
 // Runs the README's quick start and the tour, on free ports and in a temporary directory.
 const hasKcat = spawnSync('kcat', ['-V']).status === 0;
@@ -18,6 +18,8 @@ let basePort = 0;
 beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'odradek-tour-'));
   basePort = await freeBasePort(3);
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(root, join(dir, 'node_modules/odradek'));
 });
 
 afterAll(async () => {
@@ -54,8 +56,10 @@ test('the README and the tour work as described', async () => {
   }
   const of = (start: string) => [...said].find(([line]) => line.includes(start))?.[1] ?? '';
   expect(of('cluster up')).toContain('3 nodes are ready');
-  expect(of('topics create')).toBe('Created topic flights: 6 partitions, replication factor 3.\n');
-  expect(of('consume flights --group').trim().split('\n')).toHaveLength(3);
+  expect(of('topics create')).toBe(shownOutput('topics create'));
+  // Records of different partitions arrive in any order.
+  const sorted = (output: string) => output.split('\n').sort();
+  expect(sorted(of('consume flights --group'))).toEqual(sorted(shownOutput('consume flights')));
   expect(of('groups describe')).toContain('lag 0');
   expect(of('kill 2')).toContain('"records":1000000');
   expect(Number(of('wc -l'))).toBe(1_000_003);
@@ -68,13 +72,10 @@ test('the README and the tour work as described', async () => {
   expect(of('cluster down')).toBe('All nodes are stopped.\n');
 }, 120_000);
 
-/** Runs the README's client example with the built client and this test's port. */
+/** Runs the README's client example as written, except for the port. */
 async function runClientExample(): Promise<string> {
   const file = join(dir, 'example.mjs');
-  const source = clientExample()
-    .replace("'odradek'", JSON.stringify(join(root, 'dist/client/node.js')))
-    .replace('127.0.0.1:7001', `127.0.0.1:${basePort + 1}`);
-  writeFileSync(file, source);
+  writeFileSync(file, clientExample().replace('127.0.0.1:7001', `127.0.0.1:${basePort + 1}`));
   const running = promisify(execFile)(process.execPath, [file]);
   running.child.stdout?.once('data', () => running.child.kill('SIGINT'));
   const { stdout, stderr } = await running;

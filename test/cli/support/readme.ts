@@ -14,7 +14,16 @@ export function tourCommands(): string[] {
     );
 }
 
-/** The client in ten lines. */
+/** Returns the output that the README shows below the command that contains `text`. */
+export function shownOutput(text: string): string {
+  const step = blocks(readme, 'console')
+    .flatMap((block) => block.split(/^\$ /m))
+    .find((each) => each.split('\n', 1)[0]?.includes(text));
+  if (step === undefined) throw new Error(`README.md has no command with "${text}"`);
+  return step.slice(step.indexOf('\n') + 1);
+}
+
+/** Returns the README's program that produces and consumes a record. */
 export function clientExample(): string {
   const [example] = blocks(readme, 'js');
   if (example === undefined) throw new Error('README.md shows no client');
