@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { TEST_TIMEOUT_MS } from '../patience.ts';
+import { block } from './guide-examples.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -47,16 +48,17 @@ test('the programs of the client guide run as written', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, loaded, failed, withSchema, withTypes, admin, queued] = output;
+  const [produced, loaded, failed, withSchema, evolved, withTypes, admin, queued] = output;
   expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(output.at(-2)).toBe('7 [ 8, 7 ]\n');
   expect(output.at(-3)).toBe('completed 1 { page: 3 } /reports/report-42.pdf\n');
   expect(queued).toMatch(/^[\w-]+ to ada@example\.org\n$/);
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
+  expect(evolved).toBe(block('schemas', 'Schema evolution', 1));
   expect(withTypes).toBe('Refunded 90\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
   expect(loaded).toBe('tea costs 4\n');
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(10);
+  expect(output).toHaveLength(11);
 });

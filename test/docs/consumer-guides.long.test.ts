@@ -28,7 +28,8 @@ test('this file runs every example of the guides', () => {
   const guides = ['consume', 'transactions', 'consumer-groups', 'error-handling', 'ways-to-read'];
   const counts = [...guides, 'migrate-from-kafkajs'].map((guide) => blocksOf(guide).length);
   // `client-guide.test.ts` runs the whole programs of error-handling.md and ways-to-read.md.
-  expect(counts).toEqual([11, 3, 2, 4, 2, 3]);
+  // `offset-guides.long.test.ts` runs the eight examples of consume.md on commits and seeks.
+  expect(counts).toEqual([19, 3, 2, 4, 2, 3]);
 });
 
 describe('consume.md', () => {

@@ -1,11 +1,12 @@
 /** Runs the code blocks of the guides as written, against a cluster whose topic `orders` has some records. */
 
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { format, promisify } from 'node:util';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import * as odradek from '../../src/client/node.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 
@@ -20,9 +21,11 @@ export interface Order {
 export const range = (end: number, start = 1) => Array.from({ length: end - start + 1 }, (_, i) => start + i);
 export const sorted = (values: readonly number[]) => values.toSorted((a, b) => a - b);
 
+const pageOf = (guide: string) => readFileSync(join(root, `docs/guides/${guide}.md`), 'utf8');
+
 /** Returns the code blocks of a guide, each with the heading above it. */
 export function blocksOf(guide: string): { heading: string; language: string; code: string }[] {
-  const page = readFileSync(join(root, `docs/guides/${guide}.md`), 'utf8');
+  const page = pageOf(guide);
   let heading = '';
   return [...page.matchAll(/^#+ ([^\n]*)|^```(\w+)\n(.*?)^```$/gms)].flatMap(([, title, language, code]) => {
     heading = title ?? heading;
@@ -35,6 +38,53 @@ export function block(guide: string, heading: string, index = 0): string {
   const found = blocksOf(guide).filter((each) => each.heading.startsWith(heading))[index];
   if (!found) throw new Error(`${guide}.md has no such block under "${heading}"`);
   return found.code;
+}
+
+/** Returns the cells of the first table below a heading, including its header, without their backticks. */
+export function table(guide: string, heading: string): string[][] {
+  const section = pageOf(guide)
+    .split(/^#+ /m)
+    .find((text) => text.startsWith(heading));
+  const rows = /^(\|.*\n)+/m
+    .exec(section ?? '')?.[0]
+    .trim()
+    .split('\n');
+  if (!rows) throw new Error(`${guide}.md has no table under "${heading}"`);
+  return rows.toSpliced(1, 1).map((row) =>
+    row
+      .split('|')
+      .slice(1, -1)
+      .map((cell) => cell.trim().replaceAll('`', '')),
+  );
+}
+
+/** Returns the output that the comments of an example promise, as in `console.log(1 + 1); // 2`. */
+export const promisedOutput = (code: string) =>
+  Array.from(code.matchAll(/^console\.log\(.*\); \/\/ (.*)/gm), ([, output]) => output);
+
+/** Creates a directory that is removed after the test. */
+export function scratchDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-guide-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+/** Runs the commands of a `console` block, and expects the output below each. A line `...` matches any lines. */
+export async function expectTranscript(transcript: string, bootstrap: string): Promise<void> {
+  const env = { PATH: `${join(root, 'bin')}:${process.env.PATH}`, ODRADEK_BOOTSTRAP: bootstrap };
+  const cwd = scratchDirectory();
+  const steps = transcript.split(/^\$ /m).slice(1);
+  expect(steps).not.toEqual([]);
+  for (const step of steps) {
+    const [command, ...lines] = step.trimEnd().split('\n');
+    // A transcript can show a command that fails, so only the output counts.
+    const script = `exec 2>&1; ${command.replaceAll('npx ', '')}; true`;
+    const { stdout } = await promisify(execFile)('sh', ['-c', script], { env, cwd });
+    const patterns = lines.map((line) =>
+      line === '...' ? '(.*\n)*' : `${line.replace(/[^\w ]/g, '\\$&')}\n`,
+    );
+    expect(stdout, command).toMatch(new RegExp(`^${patterns.join('')}$`));
+  }
 }
 
 /** Starts a cluster. The order at offset `i` has the amount `i + 1`, and the key `odd` or `even`. */
