@@ -1,7 +1,6 @@
 /** The requests of a restore, which the controller decides. */
 
-import type { ControllerFeature } from '../../core/cluster/controller/deciders.ts';
-import { decider } from '../../core/cluster/controller/deciders.ts';
+import { type ControllerFeature, decider } from '../../core/cluster/controller/deciders.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../protocol/messages/restore.ts';
 import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
 

@@ -36,9 +36,9 @@ interface Declaration<Request, Response> {
   readonly action?: CallAction | ApiAction;
   /** The protocol version that introduced this API. Omitted for APIs in the first version. */
   readonly since?: number;
-  /** The API versions supported in the msgpack encoding. */
-  readonly minVersion: number;
-  readonly maxVersion: number;
+  /** The API versions supported in the msgpack encoding. Both default to 0. */
+  readonly minVersion?: number;
+  readonly maxVersion?: number;
   readonly request: Schema<Request>;
   readonly response: Schema<Response>;
 }
@@ -76,6 +76,8 @@ export interface Api<Request, Response>
   extends Declaration<Request, Response>,
     Partial<InKafka<Request, Response>> {
   readonly since: number;
+  readonly minVersion: number;
+  readonly maxVersion: number;
   /** The permissions that the caller needs. */
   readonly access: Access;
   readonly distinct?: Distinct;
@@ -92,17 +94,18 @@ export function api<Request, Response>(
     readonly distinct?: Distinct<Path<Complete<NoInfer<Request>>>, Path<Complete<NoInfer<Response>>>>;
   } & (InKafka<Request, NoInfer<Response>> | { readonly kafka?: never }),
 ): Api<Request, Response> {
-  const { name, request, response, since = 0 } = declaration;
+  const { name, request, response, since = 0, minVersion = 0, maxVersion = 0 } = declaration;
   const access = declaration.access as Access;
   const msgpack = {
     request: compile(request, `${name} request`),
     response: compile(response, `${name} response`),
   };
-  if (!declaration.kafka) return { ...declaration, since, access, msgpack };
+  const declared = { ...declaration, since, minVersion, maxVersion, access, msgpack };
+  if (!declaration.kafka) return declared as Api<Request, Response>;
   const { kafka } = declaration;
   const served = kafka.served ?? kafka.versions;
   const advertised = kafka.advertised ?? served;
-  return { ...declaration, since, access, msgpack, kafka: { ...kafka, served, advertised } };
+  return { ...declared, kafka: { ...kafka, served, advertised } };
 }
 
 export type RequestOf<A> = A extends Api<infer Request, infer _Response> ? Request : never;

@@ -1,7 +1,6 @@
 /** The requests of mirrors, standbys and planned switches, which the controller decides. */
 
-import type { ControllerFeature } from '../../core/cluster/controller/deciders.ts';
-import { decider } from '../../core/cluster/controller/deciders.ts';
+import { type ControllerFeature, decider } from '../../core/cluster/controller/deciders.ts';
 import { AlterFreeze, DescribeFreezes } from '../../core/protocol/messages/freeze.ts';
 import {
   DescribeMirrors,

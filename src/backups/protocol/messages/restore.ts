@@ -23,8 +23,6 @@ import { shareRange } from '../../../queues/protocol/messages/write-share-state.
 
 const common = {
   since: FEATURE_LEVEL.backups,
-  minVersion: 0,
-  maxVersion: 0,
   // A principal with this permission can already change every user and ACL.
   access: [{ operation: 'alter', on: 'cluster' }],
 } as const;

@@ -4,8 +4,7 @@
  */
 
 import type { Logger } from '../../../core/platform/ports.ts';
-import type { Database } from '../../postgres/database.ts';
-import { quoted } from '../../postgres/database.ts';
+import { type Database, quoted } from '../../postgres/database.ts';
 import { EQUALS, stringOf } from '../../postgres/names.ts';
 import { reasonOf, stateOf } from '../../postgres/sql-states.ts';
 import { SinkError } from '../errors.ts';

@@ -17,8 +17,7 @@ import type { MetadataRecord } from '../metadata/records.ts';
 import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupImage, TopicPartitions } from '../metadata/sections/groups.ts';
 import { recordsOf } from './classic/classic-groups.ts';
-import type { ClassicState } from './classic/member.ts';
-import { electProtocol, metadataOf, NO_ASSIGNMENT } from './classic/member.ts';
+import { type ClassicState, electProtocol, metadataOf, NO_ASSIGNMENT } from './classic/member.ts';
 import type { Now } from './decision.ts';
 
 /**

@@ -41,19 +41,8 @@ import { requestRead, settleReads } from './read-index.ts';
 import { adoptEpoch, armRetryTimer, followReportedLeader } from './roles.ts';
 import { broadcast } from './sending.ts';
 import { onChunkFailed, onSnapshotRequest, onSnapshotResponse, onSnapshotSaved } from './snapshots.ts';
-import type { RaftStart } from './state.ts';
-import { RaftState } from './state.ts';
-import type {
-  Effect,
-  HelloResponse,
-  Input,
-  ReplicaKey,
-  Request,
-  Response,
-  VoterChange,
-  VoterRejection,
-} from './types.ts';
-import { keyOf } from './types.ts';
+import { type RaftStart, RaftState } from './state.ts';
+import { type Effect, type HelloResponse, type Input, type ReplicaKey, type Request, type Response, type VoterChange, type VoterRejection, keyOf } from './types.ts';
 import {
   changeVoters,
   isRemovalCommitted,

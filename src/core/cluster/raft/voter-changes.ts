@@ -1,12 +1,10 @@
 import { assert } from '../../platform/assert.ts';
 import { keepsEpochHistory, withOwnEpoch } from './epoch-history.ts';
-import type { Progress } from './progress.ts';
-import { newProgress } from './progress.ts';
+import { type Progress, newProgress } from './progress.ts';
 import { NO_OP } from './roles.ts';
 import { broadcast } from './sending.ts';
 import type { RaftState } from './state.ts';
-import type { ReplicaKey, VoterChange, VoterRejection, VoterSet } from './types.ts';
-import { isSame, keyOf } from './types.ts';
+import { type ReplicaKey, type VoterChange, type VoterRejection, type VoterSet, isSame, keyOf } from './types.ts';
 
 /**
  * Returns the voter set that results from a change, or the reason for rejecting the change.

@@ -6,8 +6,6 @@ export const AcceptRecordLoss = api({
   key: 10067,
   name: 'AcceptRecordLoss',
   since: 15,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'delete', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),

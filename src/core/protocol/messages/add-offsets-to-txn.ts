@@ -6,8 +6,6 @@ export const AddOffsetsToTxn = api({
   key: 25,
   name: 'AddOffsetsToTxn',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 4], flexible: 3 },
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },

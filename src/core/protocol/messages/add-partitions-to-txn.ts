@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 const topics = () => array(struct({ name: string(), partitions: array(int32()) }));
@@ -29,8 +28,6 @@ export const AddPartitionsToTxn = api({
   key: 24,
   name: 'AddPartitionsToTxn',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 5], flexible: 3 },
   access: [
     {

@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, string, struct, uint16, uuid } from '../schema.ts';
 
 /** Promotes an observer of the metadata quorum to a voter once it has caught up (KIP-853). */
@@ -7,8 +6,6 @@ export const AddRaftVoter = api({
   key: 80,
   name: 'AddRaftVoter',
   since: 3,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({

@@ -7,8 +7,6 @@ export const AdmitBroker = api({
   key: 10231,
   name: 'AdmitBroker',
   since: FEATURE_LEVEL.removedBrokers,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({ brokerId: int32() }),
   response: struct({ throttleTimeMs: int32(), errorCode: int16(), errorMessage: string().nullable() }),

@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { int8, int16, int32, int64, struct } from '../schema.ts';
 
 /** The counters from which blocks are allocated. The last two hold the serial numbers of owned ids. */
@@ -16,8 +15,6 @@ export const ID_POOL = {
 export const AllocateProducerIds = api({
   key: 67,
   name: 'AllocateProducerIds',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     brokerId: int32(),

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, float64, int16, int32, string, struct } from '../schema.ts';
 
 /** Sets and removes quotas of users and client ids (KIP-546). */
@@ -7,8 +6,6 @@ export const AlterClientQuotas = api({
   key: 49,
   name: 'AlterClientQuotas',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
   access: [{ operation: 'alterConfigs', on: 'cluster' }],
   distinct: { response: ['entries'] },

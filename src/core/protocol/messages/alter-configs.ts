@@ -1,6 +1,5 @@
 import { ALTERING_CONFIGS } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
 import { alteredResources, rejectResources } from './altered-resources.ts';
 
@@ -9,8 +8,6 @@ export const AlterConfigs = api({
   key: 33,
   name: 'AlterConfigs',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: ALTERING_CONFIGS,
   distinct: { response: ['responses'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
 /** Starts partition reassignments, or cancels one if `replicas` is null (KIP-455, KIP-860). */
@@ -7,8 +6,6 @@ export const AlterPartitionReassignments = api({
   key: 45,
   name: 'AlterPartitionReassignments',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   distinct: { response: ['responses.partitions'] },

@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, struct, uuid } from '../schema.ts';
 
 /**
@@ -10,8 +9,6 @@ import { array, int16, int32, int64, struct, uuid } from '../schema.ts';
 export const AlterPartition = api({
   key: 56,
   name: 'AlterPartition',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     brokerId: int32(),

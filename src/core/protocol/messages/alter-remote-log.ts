@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int8, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /** A reference to one immutable object of tiered storage: a segment, or a manifest that lists further entries. */
@@ -41,8 +40,6 @@ export const AlterRemoteLog = api({
   key: 10005,
   name: 'AlterRemoteLog',
   since: 13,
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     topicId: uuid(),

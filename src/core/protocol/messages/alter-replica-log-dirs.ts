@@ -6,8 +6,6 @@ export const AlterReplicaLogDirs = api({
   key: 34,
   name: 'AlterReplicaLogDirs',
   since: 24,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 2], flexible: 2 },
   access: [{ operation: 'alter', on: 'cluster' }],
   distinct: { response: ['results.partitions'] },

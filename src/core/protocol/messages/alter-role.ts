@@ -19,8 +19,6 @@ export const AlterRole = api({
   key: 10220,
   name: 'AlterRole',
   since: FEATURE_LEVEL.roles,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({
     principal: string(),

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { ARRAY_LENGTH_MAX, array, bytes, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Sets and removes the passwords of users, which are salted before they are sent (KIP-554). */
@@ -7,8 +6,6 @@ export const AlterUserScramCredentials = api({
   key: 51,
   name: 'AlterUserScramCredentials',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   distinct: { response: ['results'] },

@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** The `clientSoftwareName` of the commands `sink` and `source`, whose client id is that of all commands. */
@@ -12,8 +11,6 @@ export const CONNECTOR_SOFTWARE_NAME = 'odradek-connector';
 export const ApiVersions = api({
   key: 18,
   name: 'ApiVersions',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 5], flexible: 3 },
   access: 'everybody',
   request: struct({

@@ -11,8 +11,6 @@ export const EPOCH_HISTORY = array(struct({ epoch: int32(), index: int64(), nonc
 export const AppendEntries = api({
   key: 10000,
   name: 'AppendEntries',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),

@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
@@ -10,8 +9,6 @@ import { reportedSettings } from './node-settings.ts';
 export const BrokerRegistration = api({
   key: 62,
   name: 'BrokerRegistration',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     brokerId: int32(),

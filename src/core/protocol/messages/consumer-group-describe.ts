@@ -1,6 +1,5 @@
 import { TOPICS_OF_GROUP } from '../access/access.ts';
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
@@ -13,8 +12,6 @@ const assignment = () =>
 export const ConsumerGroupDescribe = api({
   key: 69,
   name: 'ConsumerGroupDescribe',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'describe', on: 'group', named: 'groupIds' }, TOPICS_OF_GROUP],
   distinct: { request: ['groupIds'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int16, int32, string, struct, uuid } from '../schema.ts';
 
@@ -10,8 +9,6 @@ import { array, int16, int32, string, struct, uuid } from '../schema.ts';
 export const ConsumerGroupHeartbeat = api({
   key: 68,
   name: 'ConsumerGroupHeartbeat',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

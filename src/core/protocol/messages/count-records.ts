@@ -6,8 +6,6 @@ export const CountRecords = api({
   key: 10011,
   name: 'CountRecords',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({ topic: string(), partition: int32(), fromOffset: int64() }),
   response: struct({

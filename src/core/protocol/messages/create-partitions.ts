@@ -1,13 +1,10 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
 /** Adds partitions to topics. `count` is the topic's new total number of partitions. */
 export const CreatePartitions = api({
   key: 37,
   name: 'CreatePartitions',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 3], flexible: 2 },
   access: [{ operation: 'alter', on: 'topic', named: 'topics' }],
   distinct: { response: ['results'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';
 
@@ -7,8 +6,6 @@ import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema
 export const CreateTopics = api({
   key: 19,
   name: 'CreateTopics',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [2, 7], flexible: 5 },
   access: [
     { operation: 'create', on: 'topic', named: 'topics', orOnCluster: 'create' },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
@@ -8,8 +7,6 @@ export const DeleteAcls = api({
   key: 31,
   name: 'DeleteAcls',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 3], flexible: 2 },
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({

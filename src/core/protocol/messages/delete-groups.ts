@@ -1,13 +1,10 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** Deletes empty groups and their offsets. */
 export const DeleteGroups = api({
   key: 42,
   name: 'DeleteGroups',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 3], flexible: 2 },
   access: [{ operation: 'delete', on: 'group', named: 'groupsNames' }],
   distinct: { request: ['groupsNames'] },

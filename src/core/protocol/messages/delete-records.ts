@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**
@@ -10,8 +9,6 @@ export const DeleteRecords = api({
   key: 21,
   name: 'DeleteRecords',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'delete', on: 'topic', named: 'topics' }],
   distinct: { request: ['topics.partitions'] },

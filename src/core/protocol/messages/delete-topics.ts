@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { ZERO_UUID } from '../bytes/uuid.ts';
 import { ARRAY_LENGTH_MAX, array, int16, int32, string, struct, uuid } from '../schema.ts';
 
@@ -7,8 +6,6 @@ import { ARRAY_LENGTH_MAX, array, int16, int32, string, struct, uuid } from '../
 export const DeleteTopics = api({
   key: 20,
   name: 'DeleteTopics',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 6], flexible: 4 },
   access: [
     { operation: 'delete', on: 'topic', named: 'topics' },

@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 
@@ -8,8 +7,6 @@ export const DescribeAcls = api({
   key: 29,
   name: 'DescribeAcls',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 3], flexible: 2 },
   access: [{ operation: 'describe', on: 'cluster' }],
   request: struct({

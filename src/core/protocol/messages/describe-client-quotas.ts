@@ -1,5 +1,4 @@
-import type { RequestOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, api } from '../api.ts';
 import { array, bool, float64, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Describes the user and client id quotas that match a filter (KIP-546). */
@@ -7,8 +6,6 @@ export const DescribeClientQuotas = api({
   key: 48,
   name: 'DescribeClientQuotas',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
   access: [{ operation: 'describeConfigs', on: 'cluster' }],
   request: struct({

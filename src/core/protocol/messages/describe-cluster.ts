@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
@@ -7,8 +6,6 @@ import { authorizedOperations } from './authorized-operations.ts';
 export const DescribeCluster = api({
   key: 60,
   name: 'DescribeCluster',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: 'everybody',
   request: struct({

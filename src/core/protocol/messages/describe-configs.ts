@@ -1,13 +1,10 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Returns the configs of topics (`resourceType` 2) and brokers (4), with the source of each value. */
 export const DescribeConfigs = api({
   key: 32,
   name: 'DescribeConfigs',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 4], flexible: 4 },
   access: [{ operation: 'describeConfigs', on: 'config', named: 'resources' }],
   distinct: { request: ['resources'] },

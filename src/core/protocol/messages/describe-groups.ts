@@ -1,6 +1,5 @@
 import { TOPICS_OF_GROUP } from '../access/access.ts';
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
@@ -9,8 +8,6 @@ export const DescribeGroups = api({
   key: 15,
   name: 'DescribeGroups',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 5 },
   access: [{ operation: 'describe', on: 'group', named: 'groups' }, TOPICS_OF_GROUP],
   distinct: { request: ['groups'] },

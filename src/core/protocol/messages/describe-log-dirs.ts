@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 import { offsetGaps } from './leader-hints.ts';
 
@@ -7,8 +6,6 @@ import { offsetGaps } from './leader-hints.ts';
 export const DescribeLogDirs = api({
   key: 35,
   name: 'DescribeLogDirs',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 5], flexible: 2 },
   access: [
     { operation: 'describe', on: 'cluster' },

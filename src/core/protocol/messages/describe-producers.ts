@@ -6,8 +6,6 @@ export const DescribeProducers = api({
   key: 61,
   name: 'DescribeProducers',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'read', on: 'topic', named: 'topics' }],
   distinct: { request: ['topics.partitionIndexes'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uint16, uuid } from '../schema.ts';
 
@@ -27,8 +26,6 @@ const replicaStates = () =>
 export const DescribeQuorum = api({
   key: 55,
   name: 'DescribeQuorum',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
   distinct: { request: ['topics.partitions'] },

@@ -13,8 +13,6 @@ export const DescribeRedundancy = api({
   key: 10232,
   name: 'DescribeRedundancy',
   since: FEATURE_LEVEL.redundancyReports,
-  minVersion: 0,
-  maxVersion: 0,
   access: [
     { operation: 'describe', on: 'cluster' },
     { operation: 'describe', on: 'topic', isDeferred: true },

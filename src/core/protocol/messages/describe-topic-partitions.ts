@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { ZERO_UUID } from '../bytes/uuid.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
@@ -12,8 +11,6 @@ export const DescribeTopicPartitions = api({
   key: 75,
   name: 'DescribeTopicPartitions',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', isAllIfEmpty: true }],
   distinct: { request: ['topics'] },

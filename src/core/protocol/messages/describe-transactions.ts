@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Describes the state of transactional ids, including the partitions of open transactions (KIP-664). */
@@ -7,8 +6,6 @@ export const DescribeTransactions = api({
   key: 65,
   name: 'DescribeTransactions',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [
     { operation: 'describe', on: 'transactionalId', named: 'transactionalIds' },

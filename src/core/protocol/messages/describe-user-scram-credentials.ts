@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Lists users and their SCRAM mechanisms (KIP-554). A null or empty list selects all users. */
@@ -7,8 +6,6 @@ export const DescribeUserScramCredentials = api({
   key: 50,
   name: 'DescribeUserScramCredentials',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
   distinct: { request: ['users'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /**
@@ -9,8 +8,6 @@ import { array, int8, int16, int32, string, struct } from '../schema.ts';
 export const ElectLeaders = api({
   key: 43,
   name: 'ElectLeaders',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'alter', on: 'cluster' }],
   distinct: { request: ['topicPartitions.partitions'] },

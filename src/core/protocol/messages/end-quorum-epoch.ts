@@ -6,8 +6,6 @@ import { int16, int32, string, struct, uuid } from '../schema.ts';
 export const EndQuorumEpoch = api({
   key: 54,
   name: 'EndQuorumEpoch',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),

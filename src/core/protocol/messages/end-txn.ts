@@ -1,5 +1,4 @@
-import type { RequestOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**
@@ -10,8 +9,6 @@ export const EndTxn = api({
   key: 26,
   name: 'EndTxn',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 5], flexible: 3 },
   access: [{ operation: 'write', on: 'transactionalId', named: 'transactionalId' }],
   request: struct({

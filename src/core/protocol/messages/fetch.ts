@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bytes, int8, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
 import { currentLeader, NO_LEADER, nodeEndpoints, offsetGaps } from './leader-hints.ts';
 
@@ -11,7 +10,6 @@ import { currentLeader, NO_LEADER, nodeEndpoints, offsetGaps } from './leader-hi
 export const Fetch = api({
   key: 1,
   name: 'Fetch',
-  minVersion: 0,
   maxVersion: 1,
   kafka: { versions: [4, 18], flexible: 12 },
   access: [

@@ -1,5 +1,4 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /**
@@ -17,8 +16,6 @@ const isForAny = (keys: readonly string[]) => keys.length === 1 && keys[0] === A
 export const FindCoordinator = api({
   key: 10,
   name: 'FindCoordinator',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 3 },
   access: [
     {

@@ -27,8 +27,6 @@ export const NO_FREEZE_ID = -1;
 
 const common = {
   since: FEATURE_LEVEL.standbys,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
 } as const;
 

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { int16, int32, string, struct } from '../schema.ts';
 
 /** Keeps a classic group member's session alive. The response indicates whether the member must rejoin. */
@@ -7,8 +6,6 @@ export const Heartbeat = api({
   key: 12,
   name: 'Heartbeat',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 4], flexible: 4 },
   access: [{ operation: 'read', on: 'group', named: 'groupId' }],
   request: struct({

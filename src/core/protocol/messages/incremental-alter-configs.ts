@@ -1,6 +1,5 @@
 import { ALTERING_CONFIGS } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
 import { alteredResources, rejectResources } from './altered-resources.ts';
 
@@ -11,8 +10,6 @@ import { alteredResources, rejectResources } from './altered-resources.ts';
 export const IncrementalAlterConfigs = api({
   key: 44,
   name: 'IncrementalAlterConfigs',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
   access: ALTERING_CONFIGS,
   distinct: { response: ['responses'] },

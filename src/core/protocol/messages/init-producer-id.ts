@@ -1,13 +1,10 @@
-import type { ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type ResponseOf, api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Allocates a producer id, or bumps the epoch of an existing producer id (KIP-360). */
 export const InitProducerId = api({
   key: 22,
   name: 'InitProducerId',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 2, served: [0, 5] },
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },

@@ -6,8 +6,6 @@ import { bool, bytes, int16, int32, int64, string, struct, uuid } from '../schem
 export const InstallSnapshot = api({
   key: 10001,
   name: 'InstallSnapshot',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),

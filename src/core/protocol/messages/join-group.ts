@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';
 
 /**
@@ -10,8 +9,6 @@ export const JoinGroup = api({
   key: 11,
   name: 'JoinGroup',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 9], flexible: 6 },
   access: [{ operation: 'read', on: 'group', named: 'groupId' }],
   request: struct({

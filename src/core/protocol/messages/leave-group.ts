@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /**
@@ -10,8 +9,6 @@ export const LeaveGroup = api({
   key: 13,
   name: 'LeaveGroup',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 5], flexible: 4 },
   access: [{ operation: 'read', on: 'group', named: 'groupId' }],
   request: struct({

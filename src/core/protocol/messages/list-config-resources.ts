@@ -12,8 +12,6 @@ export const ListConfigResources = api({
   key: 74,
   name: 'ListConfigResources',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'describeConfigs', on: 'cluster' }],
   request: struct({ resourceTypes: array(int8()).since(1) }),

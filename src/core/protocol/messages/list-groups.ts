@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** The maximum number of groups in a response, equal to the largest allowed value of `limits.groupsMax`. */
@@ -9,8 +8,6 @@ const GROUPS_MAX = 10_000_000;
 export const ListGroups = api({
   key: 16,
   name: 'ListGroups',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 5], flexible: 3 },
   access: [{ operation: 'describe', on: 'group', shown: 'groups', orOnCluster: 'describe' }],
   request: struct({

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int8, int16, int32, int64, string, struct } from '../schema.ts';
 import { offsetGaps } from './leader-hints.ts';
 
@@ -10,8 +9,6 @@ import { offsetGaps } from './leader-hints.ts';
 export const ListOffsets = api({
   key: 2,
   name: 'ListOffsets',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 11], flexible: 6 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics' }],
   distinct: { request: ['topics.partitions'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** Lists ongoing reassignments of the given partitions, or of all partitions if `topics` is null (KIP-455). */
@@ -7,8 +6,6 @@ export const ListPartitionReassignments = api({
   key: 46,
   name: 'ListPartitionReassignments',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
   distinct: { request: ['topics.partitionIndexes'] },

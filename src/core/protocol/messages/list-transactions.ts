@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**
@@ -13,8 +12,6 @@ export const ListTransactions = api({
   key: 66,
   name: 'ListTransactions',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: [{ operation: 'describe', on: 'transactionalId', shown: 'transactionStates' }],
   request: struct({

@@ -14,8 +14,6 @@ export const LookupKeys = api({
   key: 10040,
   name: 'LookupKeys',
   since: 14,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic', orByKey: true }],
   request: struct({
     topic: string(),

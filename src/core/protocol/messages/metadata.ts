@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
@@ -10,8 +9,6 @@ import { authorizedOperations } from './authorized-operations.ts';
 export const Metadata = api({
   key: 3,
   name: 'Metadata',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 13], flexible: 9 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', shown: 'topics' }],
   distinct: { request: ['topics'] },

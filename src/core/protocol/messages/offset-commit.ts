@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /** Identifies the topic in Kafka versions without topic ids. */
@@ -9,8 +8,6 @@ const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).
 export const OffsetCommit = api({
   key: 8,
   name: 'OffsetCommit',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [2, 10], flexible: 8 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

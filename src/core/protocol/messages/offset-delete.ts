@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** Deletes committed offsets of topics that no member of the group subscribes to (KIP-496). */
@@ -7,8 +6,6 @@ export const OffsetDelete = api({
   key: 47,
   name: 'OffsetDelete',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 1 },
   access: [
     { operation: 'delete', on: 'group', named: 'groupId' },

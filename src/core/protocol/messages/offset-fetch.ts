@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 const fetchedPartition = () =>
@@ -36,8 +35,6 @@ const rejectedTopic = <Topic extends { readonly partitionIndexes: readonly numbe
 export const OffsetFetch = api({
   key: 9,
   name: 'OffsetFetch',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 10], flexible: 6 },
   access: [
     // The empty id names a group too, unless the request lists its groups.

@@ -1,13 +1,10 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Returns the end offset of a leader epoch, which lets consumers detect log truncation (KIP-320). */
 export const OffsetForLeaderEpoch = api({
   key: 23,
   name: 'OffsetForLeaderEpoch',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [2, 4], flexible: 4 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', orOnCluster: 'clusterAction' }],
   distinct: { request: ['topics.partitions'] },

@@ -8,8 +8,6 @@ export const ProbeNode = api({
   key: 10116,
   name: 'ProbeNode',
   since: FEATURE_LEVEL.degradedBrokers,
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({ brokerId: int32(), padding: bytes() }),
   response: struct({

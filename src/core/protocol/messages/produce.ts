@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
 import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
 
@@ -13,8 +12,6 @@ import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
 export const Produce = api({
   key: 0,
   name: 'Produce',
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 13], flexible: 9, served: [3, 13], advertised: [0, 13] },
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },

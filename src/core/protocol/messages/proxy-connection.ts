@@ -10,8 +10,6 @@ export const ProxyConnection = api({
   key: 10003,
   name: 'ProxyConnection',
   since: 7,
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     /** The client's address. */

@@ -10,8 +10,6 @@ import { array, bool, int16, int32, int64, string, struct, uuid } from '../schem
 export const QuorumHello = api({
   key: 10002,
   name: 'QuorumHello',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     clusterId: string().nullable(),

@@ -8,8 +8,6 @@ export const ReadClock = api({
   key: 10230,
   name: 'ReadClock',
   since: FEATURE_LEVEL.agreedTime,
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({ nodeId: int32() }),
   response: struct({

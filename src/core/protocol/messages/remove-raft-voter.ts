@@ -6,8 +6,6 @@ export const RemoveRaftVoter = api({
   key: 81,
   name: 'RemoveRaftVoter',
   since: 3,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({

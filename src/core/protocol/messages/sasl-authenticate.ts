@@ -6,8 +6,6 @@ export const SaslAuthenticate = api({
   key: 36,
   name: 'SaslAuthenticate',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: 'everybody',
   request: struct({ authBytes: bytes() }),

@@ -9,8 +9,6 @@ export const SaslHandshake = api({
   key: 17,
   name: 'SaslHandshake',
   since: 6,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 2, served: [1, 1], advertised: [0, 1] },
   access: 'everybody',
   request: struct({ mechanism: string() }),

@@ -73,8 +73,6 @@ export const StreamsGroupDescribe = api({
   key: 89,
   name: 'StreamsGroupDescribe',
   since: 13,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'describe', on: 'group', named: 'groupIds' }, TOPICS_OF_GROUP],
   distinct: { request: ['groupIds'] },

@@ -1,6 +1,5 @@
 import { TOPICS_OF_GROUP } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { ERROR_CODE } from '../errors/errors.ts';
 import { array, bool, type Infer, int8, int16, int32, int64, string, struct, uint16 } from '../schema.ts';
 
@@ -67,8 +66,6 @@ export const StreamsGroupHeartbeat = api({
   key: 88,
   name: 'StreamsGroupHeartbeat',
   since: 8,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

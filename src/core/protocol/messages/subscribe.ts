@@ -17,8 +17,6 @@ export const Subscribe = api({
   key: 10030,
   name: 'Subscribe',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic', orByKey: true }],
   request: struct({
     /** Unique on the connection. Clients count from 1, because equal ids let them share encoded messages. */
@@ -52,8 +50,6 @@ export const GrantCredit = api({
   key: 10031,
   name: 'GrantCredit',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: 'everybody',
   request: struct({ subscriptionId: int32(), creditBytes: int32() }),
   response: struct({}),
@@ -64,8 +60,6 @@ export const Unsubscribe = api({
   key: 10032,
   name: 'Unsubscribe',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: 'everybody',
   request: struct({ subscriptionId: int32() }),
   response: struct({}),
@@ -76,8 +70,6 @@ export const Push = api({
   key: 10033,
   name: 'Push',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: 'everybody',
   request: struct({}),
   response: struct({

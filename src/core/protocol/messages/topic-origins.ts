@@ -23,8 +23,6 @@ export const DescribeTopicOrigins = api({
   key: 10075,
   name: 'DescribeTopicOrigins',
   since: FEATURE_LEVEL.topicOrigins,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'describe', on: 'topic', named: 'topic', isWhole: true }],
   request: struct({ topic: string(), topicId: uuid() }),
   response: struct({ restoredMs: int64(), origins: topicOrigins() }),

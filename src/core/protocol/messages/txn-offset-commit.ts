@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /** Version 6 names topics by id (KIP-1319). */
@@ -10,8 +9,6 @@ export const TxnOffsetCommit = api({
   key: 28,
   name: 'TxnOffsetCommit',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 3 },
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },

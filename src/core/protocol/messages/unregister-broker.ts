@@ -7,8 +7,6 @@ export const UnregisterBroker = api({
   key: 64,
   name: 'UnregisterBroker',
   since: FEATURE_LEVEL.unregisterBroker,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({ brokerId: int32() }),

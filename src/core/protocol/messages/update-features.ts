@@ -6,8 +6,6 @@ export const UpdateFeatures = api({
   key: 57,
   name: 'UpdateFeatures',
   since: 4,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
   distinct: { request: ['featureUpdates'] },

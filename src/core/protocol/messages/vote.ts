@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import type { RequestOf, ResponseOf } from '../api.ts';
-import { api } from '../api.ts';
+import { type RequestOf, type ResponseOf, api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 import { EPOCH_HISTORY } from './append-entries.ts';
 
@@ -8,8 +7,6 @@ import { EPOCH_HISTORY } from './append-entries.ts';
 export const Vote = api({
   key: 52,
   name: 'Vote',
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),

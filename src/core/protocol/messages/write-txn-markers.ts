@@ -7,8 +7,6 @@ export const WriteTxnMarkers = api({
   key: 27,
   name: 'WriteTxnMarkers',
   since: 5,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 2], flexible: 1 },
   access: [{ operation: 'alter', on: 'cluster', orOnCluster: 'clusterAction' }],
   request: struct({

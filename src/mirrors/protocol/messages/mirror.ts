@@ -30,8 +30,6 @@ export const MIRROR_NOTES_MAX = 100;
 
 const common = {
   since: FEATURE_LEVEL.mirrors,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
 } as const;
 

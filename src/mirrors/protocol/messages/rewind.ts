@@ -13,8 +13,6 @@ export const DIVERGED_PREFIX = '__diverged.';
 
 const common = {
   since: FEATURE_LEVEL.standbys,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
 } as const;
 

@@ -18,8 +18,6 @@ import { lineage, patterns } from './mirror.ts';
 /** A cut contains ACLs and SCRAM credentials, so even reading one requires the permission that can change them. */
 const common = {
   since: FEATURE_LEVEL.standbys,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'alter', on: 'cluster' }],
 } as const;
 

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
-import { api } from '../../../core/protocol/api.ts';
+import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
 import { ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../../../core/protocol/schema.ts';
 
@@ -8,8 +7,6 @@ export const AlterShareGroupOffsets = api({
   key: 91,
   name: 'AlterShareGroupOffsets',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

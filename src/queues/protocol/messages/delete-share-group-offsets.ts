@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
-import { api } from '../../../core/protocol/api.ts';
+import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
 import { ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
 import { array, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 
@@ -8,8 +7,6 @@ export const DeleteShareGroupOffsets = api({
   key: 92,
   name: 'DeleteShareGroupOffsets',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [
     { operation: 'delete', on: 'group', named: 'groupId' },

@@ -7,8 +7,6 @@ export const DescribeDelayTopic = api({
   key: 10012,
   name: 'DescribeDelayTopic',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'describe', on: 'topic', named: 'topic' }],
   request: struct({ topic: string() }),
   response: struct({

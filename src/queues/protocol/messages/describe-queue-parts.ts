@@ -29,8 +29,6 @@ export const DescribeQueueParts = api({
   key: 10195,
   name: 'DescribeQueueParts',
   since: 23,
-  minVersion: 0,
-  maxVersion: 0,
   access: [
     { operation: 'describe', on: 'group', isDeferred: true },
     { operation: 'describe', on: 'topic', isDeferred: true },

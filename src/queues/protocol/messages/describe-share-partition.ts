@@ -12,8 +12,6 @@ export const DescribeSharePartition = api({
   key: 10010,
   name: 'DescribeSharePartition',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: [
     { operation: 'describe', on: 'group', named: 'groupId' },
     { operation: 'describe', on: 'topic', named: 'topic' },

@@ -9,8 +9,6 @@ export const FindDeadLetters = api({
   key: 10013,
   name: 'FindDeadLetters',
   since: FEATURE_LEVEL.jobLookups,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),

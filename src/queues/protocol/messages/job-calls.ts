@@ -46,8 +46,6 @@ export const RunJobCalls = api({
   key: 10180,
   name: 'RunJobCalls',
   since: FEATURE_LEVEL.claimableJobs,
-  minVersion: 0,
-  maxVersion: 0,
   access: [
     { operation: 'write', on: 'topic', named: 'topic' },
     { operation: 'read', on: 'topic', named: 'topic' },
@@ -68,8 +66,6 @@ export const QueryJobs = api({
   key: 10181,
   name: 'QueryJobs',
   since: FEATURE_LEVEL.claimableJobs,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),

@@ -10,8 +10,6 @@ export const ListDelayedRecords = api({
   key: 10020,
   name: 'ListDelayedRecords',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),

@@ -40,8 +40,6 @@ export const DescribeJobs = api({
   key: 10130,
   name: 'DescribeJobs',
   since: FEATURE_LEVEL.jobRecords,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'describe', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),
@@ -89,8 +87,6 @@ export const ListJobs = api({
   key: 10131,
   name: 'ListJobs',
   since: FEATURE_LEVEL.jobRecords,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'read', on: 'topic', named: 'topic' }],
   request: struct({
     topic: string(),

@@ -12,8 +12,6 @@ export const ListShareKeys = api({
   key: 10092,
   name: 'ListShareKeys',
   since: FEATURE_LEVEL.keyFairness,
-  minVersion: 0,
-  maxVersion: 0,
   access: [
     { operation: 'describe', on: 'group', named: 'groupId' },
     { operation: 'read', on: 'topic', named: 'topic' },

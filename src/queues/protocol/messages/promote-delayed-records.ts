@@ -9,8 +9,6 @@ export const PromoteDelayedRecords = api({
   key: 10021,
   name: 'PromoteDelayedRecords',
   since: 18,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'write', on: 'topic', named: 'topic' }],
   request: struct({ topic: string(), id: string() }),
   response: struct({ promoted: bool() }),

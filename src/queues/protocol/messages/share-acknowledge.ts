@@ -82,8 +82,6 @@ export const ShareAcknowledge = api({
   key: 79,
   name: 'ShareAcknowledge',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 2], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

@@ -29,8 +29,6 @@ export const ShareFetch = api({
   key: 78,
   name: 'ShareFetch',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 2], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

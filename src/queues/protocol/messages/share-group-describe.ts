@@ -1,6 +1,5 @@
 import { TOPICS_OF_GROUP } from '../../../core/protocol/access/access.ts';
-import type { ResponseOf } from '../../../core/protocol/api.ts';
-import { api } from '../../../core/protocol/api.ts';
+import { type ResponseOf, api } from '../../../core/protocol/api.ts';
 import { authorizedOperations } from '../../../core/protocol/messages/authorized-operations.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { exceededLimit } from './worker-limits.ts';
@@ -10,8 +9,6 @@ export const ShareGroupDescribe = api({
   key: 77,
   name: 'ShareGroupDescribe',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 1], flexible: 0 },
   access: [{ operation: 'describe', on: 'group', named: 'groupIds' }, TOPICS_OF_GROUP],
   distinct: { request: ['groupIds'] },

@@ -1,5 +1,4 @@
-import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
-import { api } from '../../../core/protocol/api.ts';
+import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { exceededLimit } from './worker-limits.ts';
@@ -9,8 +8,6 @@ export const ShareGroupHeartbeat = api({
   key: 76,
   name: 'ShareGroupHeartbeat',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   kafka: { versions: [1, 1], flexible: 0 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },

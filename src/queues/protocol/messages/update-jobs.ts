@@ -208,8 +208,6 @@ export const UpdateJobs = api({
   key: 10095,
   name: 'UpdateJobs',
   since: 15,
-  minVersion: 0,
-  maxVersion: 0,
   access: [{ operation: 'write', on: 'topic', named: 'topic' }],
   request: struct({ topic: string(), commands: array(jobCommand, JOB_COMMANDS_MAX) }),
   response: struct({

@@ -1,6 +1,5 @@
 import { NODES_ONLY } from '../../../core/protocol/access/access.ts';
-import type { RequestOf, ResponseOf } from '../../../core/protocol/api.ts';
-import { api } from '../../../core/protocol/api.ts';
+import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import {
   array,
@@ -92,8 +91,6 @@ export const WriteShareState = api({
   key: 10004,
   name: 'WriteShareState',
   since: 12,
-  minVersion: 0,
-  maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
     partitions: array(

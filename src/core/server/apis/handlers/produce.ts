@@ -14,8 +14,7 @@ import {
 } from '../produce-admission.ts';
 import type { RequestContext } from '../request-context.ts';
 import { ScopedWrites } from '../scoped-writes.ts';
-import type { ServedApi } from '../serves.ts';
-import { serves } from '../serves.ts';
+import { type ServedApi, serves } from '../serves.ts';
 
 type TopicResponse = ProduceResponse['responses'][number];
 

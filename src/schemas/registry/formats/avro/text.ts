@@ -3,8 +3,7 @@
  * there can be looked up by its text.
  */
 
-import type { Json } from '../json.ts';
-import { sortedJson, writeJson } from '../json.ts';
+import { type Json, sortedJson, writeJson } from '../json.ts';
 import { spendOnName, spendOnText } from '../work-budget.ts';
 import { namespaceOf, shortName } from './names.ts';
 import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
