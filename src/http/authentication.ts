@@ -2,7 +2,13 @@
 
 import type { HttpRequest } from '../core/platform/ports.ts';
 import { ANONYMOUS } from '../core/security/principal.ts';
-import { type HttpSession, BASIC_CHALLENGE, BEARER_CHALLENGE, isFromPage, UNAUTHORIZED_BODY } from '../core/server/apis/auth/http-access.ts';
+import {
+  BASIC_CHALLENGE,
+  BEARER_CHALLENGE,
+  type HttpSession,
+  isFromPage,
+  UNAUTHORIZED_BODY,
+} from '../core/server/apis/auth/http-access.ts';
 import { ISOLATED } from '../core/server/apis/auth/sessions.ts';
 import { excerpt } from '../values/json.ts';
 import { badRequest, HttpError, unavailable } from './errors.ts';

@@ -1,6 +1,6 @@
 import type { Platform } from '../core/platform/ports.ts';
 import type { NodeConfig } from '../core/server/config/config.ts';
-import { type NodePlatform, CoreNode } from '../core/server/core-node.ts';
+import { CoreNode, type NodePlatform } from '../core/server/core-node.ts';
 import type { Subscribers } from '../live/handlers/subscribers.ts';
 import type { JobTracker } from '../queues/jobs/tracker.ts';
 import type { Scheduler } from '../queues/scheduler/scheduler.ts';

@@ -9,7 +9,8 @@ import { inOrder } from '../../core/cluster/metadata/in-order.ts';
 import { Leadership } from '../../core/cluster/metadata/leadership.ts';
 import type { MetadataRecord } from '../../core/cluster/metadata/records.ts';
 import { encodeSnapshot } from '../../core/cluster/metadata/snapshot.ts';
-import type { Logger, Meter, Metric, Timers } from '../../core/platform/ports.ts';
+import { gauge } from '../../core/platform/metrics/declare.ts';
+import type { Logger, Meter, Timers } from '../../core/platform/ports.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../core/protocol/feature-levels.ts';
@@ -32,19 +33,15 @@ const PAGE_BYTES = 512 * 1024;
 const BACKUP_ID = /^[\w.-]{1,64}$/;
 
 export const BACKUP_METRICS = {
-  age: {
-    name: 'odradek_backup_age_seconds',
-    type: 'gauge',
+  age: gauge('odradek_backup_age_seconds', {
     help: 'Age of the state in the last complete backup, absent before the first one. Reported by the active controller',
     worry: 'it exceeds the interval between your backups: check the output of `odradek backup create`',
-  },
-  running: {
-    name: 'odradek_backups_running',
-    type: 'gauge',
+  }),
+  running: gauge('odradek_backups_running', {
     help: 'Running backups. Reported by the active controller',
     worry: 'it stays above 0: retention and compaction wait until a backup has copied their topic',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;
 
 interface BackupCoordinatorOptions extends CutSources {
   readonly timers: Timers;

@@ -10,7 +10,7 @@ import { JsonLines } from './json-lines.ts';
 import { type PartitionDirectory, readLogDirectory, withCurrentJournal } from './log-directory.ts';
 import { LogDump } from './log-dump.ts';
 import { MetadataDump } from './metadata-dump.ts';
-import { type OffsetRange, EVERY_OFFSET } from './offset-range.ts';
+import { EVERY_OFFSET, type OffsetRange } from './offset-range.ts';
 import { imageOf, readRaftDirectory } from './raft-directory.ts';
 import { isMissing, readOnlyDisk } from './read-only-disk.ts';
 

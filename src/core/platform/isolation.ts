@@ -5,17 +5,16 @@
 
 import { InvariantError, lastFailedAssertion } from './assert.ts';
 import { isPromise } from './maybe-promise.ts';
-import type { Logger, Meter, Metric } from './ports.ts';
+import { counter } from './metrics/declare.ts';
+import type { Logger, Meter } from './ports.ts';
 
 export const ISOLATION_METRICS = {
-  failedAssertions: {
-    name: 'odradek_failed_assertions_total',
-    type: 'counter',
+  failedAssertions: counter('odradek_failed_assertions_total', {
     labels: ['state'],
     help: 'Failed assertions after which the node discarded and reloaded a part of its state, by the kind of that state',
     worry: 'it increases, which indicates a bug; the log has the stack trace',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;
 
 export interface Isolation {
   readonly ports: { readonly logger: Logger; readonly meter?: Meter | undefined };

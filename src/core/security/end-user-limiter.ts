@@ -3,8 +3,9 @@
  * all share one limit on the node's time. A node has one limiter for all its listeners and for HTTP.
  */
 
+import { counter } from '../platform/metrics/declare.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
-import type { Clock, Logger, Meter, Metric, ThreadLoad, Timers } from '../platform/ports.ts';
+import type { Clock, Logger, Meter, ThreadLoad, Timers } from '../platform/ports.ts';
 import { registerTwin } from '../platform/process/twin-classes.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { errorDefinition, KafkaError } from '../protocol/errors/errors.ts';
@@ -32,14 +33,12 @@ export const END_USER_LIMITS = {
 export type EndUserLimits = Readonly<typeof END_USER_LIMITS>;
 
 export const END_USER_METRICS = {
-  limited: {
-    name: 'odradek_end_user_limits_total',
-    type: 'counter',
+  limited: counter('odradek_end_user_limits_total', {
     labels: ['limit'],
     help: 'Times that a limit for end users delayed or rejected a request, or closed a connection',
     worry: 'it grows for a limit that all end users share (endUsers…), or ordinary users reach a limit',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;
 
 export interface Cost {
   readonly requests?: number;

@@ -57,7 +57,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import type { NodeService } from './node-service.ts';
 import { ErasureMonitor } from './partitions/erasure.ts';
 import { FullFollowers } from './partitions/full-followers.ts';
-import { type LogHolds, cleanerTuningIn, openLogs, overduePartitions } from './partitions/logs.ts';
+import { cleanerTuningIn, type LogHolds, openLogs, overduePartitions } from './partitions/logs.ts';
 import { ReplicaRoles } from './partitions/replica-roles.ts';
 import { createReplicas } from './partitions/replicas.ts';
 import { createTiering } from './partitions/tiering.ts';

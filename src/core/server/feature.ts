@@ -18,7 +18,7 @@ import type { BrokerContext, FeatureContext } from './apis/context.ts';
 import * as coreApis from './apis/handlers/index.ts';
 import { produceWith } from './apis/handlers/produce.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
-import { type FeatureSteps, admissionWith } from './apis/produce-admission.ts';
+import { admissionWith, type FeatureSteps } from './apis/produce-admission.ts';
 import type { RequestContext } from './apis/request-context.ts';
 import type { ServedApi } from './apis/serves.ts';
 import type { NodeConfig } from './config/config.ts';

@@ -10,7 +10,8 @@ import { inOrder } from '../../core/cluster/metadata/in-order.ts';
 import { Leadership } from '../../core/cluster/metadata/leadership.ts';
 import type { MetadataRecord, RecordOf } from '../../core/cluster/metadata/records.ts';
 import { formerNameOf } from '../../core/cluster/metadata/sections/topics.ts';
-import type { Logger, Meter, Metric, Timers } from '../../core/platform/ports.ts';
+import { gauge } from '../../core/platform/metrics/declare.ts';
+import type { Logger, Meter, Timers } from '../../core/platform/ports.ts';
 import { isTimeAgreed } from '../../core/platform/time/agreed-time.ts';
 import { CLOCK_TOLERANCE_MS, PLAUSIBLE_MS_MIN } from '../../core/platform/time/stored-dates.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../core/protocol/api.ts';
@@ -41,21 +42,17 @@ const VIEW_MS = 60_000;
 const PAGE_BYTES = 256 * 1024;
 
 export const STANDBY_METRICS = {
-  recoveryPoint: {
-    name: 'odradek_standby_recovery_point_seconds',
-    type: 'gauge',
+  recoveryPoint: gauge('odradek_standby_recovery_point_seconds', {
     labels: ['mirror'],
     help: 'Age of the cut that this standby holds, which is what a forced promotion would lose. Before the first cut, the age of the standby. Reported by the active controller',
     worry: 'it exceeds a few seconds: `odradek mirror status` shows the cause',
-  },
-  holdAge: {
-    name: 'odradek_standby_hold_seconds',
-    type: 'gauge',
+  }),
+  holdAge: gauge('odradek_standby_hold_seconds', {
     labels: ['mirror'],
     help: 'Age of the cut behind which this source holds back compaction and the purging of finished jobs. It is absent before the first cut, and once the hold has lapsed. Reported by the active controller',
     worry: 'it keeps growing: start the mirror, or run `odradek mirror retire`',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;
 
 interface Options extends CutSources {
   readonly timers: Timers;

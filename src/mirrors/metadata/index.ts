@@ -4,7 +4,7 @@ import type { MetadataFeature, MetadataImage } from '../../core/cluster/metadata
 import { selectsAll } from '../../core/cluster/metadata/name-patterns.ts';
 import { resolveTopic } from '../../core/cluster/metadata/resolve-topic.ts';
 import { freezes } from '../../core/cluster/metadata/sections/freezes.ts';
-import { type FetchRequest, Fetch } from '../../core/protocol/messages/fetch.ts';
+import { Fetch, type FetchRequest } from '../../core/protocol/messages/fetch.ts';
 import type { Complete } from '../../core/protocol/schema.ts';
 import { SCHEMAS_TOPIC } from '../../core/protocol/topics/internal-topics.ts';
 import { MIRROR_STATE } from '../protocol/messages/mirror.ts';

@@ -3,7 +3,13 @@
 import { andThen } from '../../core/platform/maybe-promise.ts';
 import { FEATURE_LEVEL } from '../../core/protocol/feature-levels.ts';
 import { Produce } from '../../core/protocol/messages/produce.ts';
-import { type FeatureSteps, type Next, type Outcome, type PartitionWrite, optionsOf } from '../../core/server/apis/produce-admission.ts';
+import {
+  type FeatureSteps,
+  type Next,
+  type Outcome,
+  optionsOf,
+  type PartitionWrite,
+} from '../../core/server/apis/produce-admission.ts';
 import { sharedOnce } from '../../core/server/apis/validation/decompression-limiter.ts';
 import { JobAccess } from '../access/job-access.ts';
 import { changesInBatch, takesInstructions } from '../access/job-changes.ts';

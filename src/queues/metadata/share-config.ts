@@ -1,11 +1,15 @@
 /** Resolves the configs in effect for a share group, including the limits that BullMQ has set. */
 
-import { type Overrides, type ShareGroupConfig, parseShareConfig } from '../../core/cluster/metadata/group-config.ts';
+import {
+  type Overrides,
+  parseShareConfig,
+  type ShareGroupConfig,
+} from '../../core/cluster/metadata/group-config.ts';
 import { settingsOf, shareDefaultsOf } from '../../core/cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import type { SetValue } from '../../core/cluster/metadata/rules.ts';
 import { CONFIG_SOURCE } from '../../core/cluster/metadata/topic-config.ts';
-import { type OwnerLimits, NO_LIMITS } from './sections/queue-limiters.ts';
+import { NO_LIMITS, type OwnerLimits } from './sections/queue-limiters.ts';
 
 const BUILT_IN = parseShareConfig(new Map());
 

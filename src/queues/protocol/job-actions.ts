@@ -2,7 +2,7 @@
 
 import type { CallAction } from '../../core/protocol/access/action.ts';
 import type { JobChange } from './job-calls.ts';
-import { type JobCommand, JOB_COMMAND } from './messages/update-jobs.ts';
+import { JOB_COMMAND, type JobCommand } from './messages/update-jobs.ts';
 
 /** The calls of `RunJobCalls`. All calls of `QueryJobs` have the action of that API. */
 export const JOB_CALL_ACTIONS: Readonly<Record<JobChange, CallAction>> = {

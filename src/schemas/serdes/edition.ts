@@ -8,7 +8,7 @@ import { warnOfDefault, withEdition } from '../../core/platform/editions.ts';
 import { consoleLogger, warnOnce } from '../../core/platform/logging/console-logger.ts';
 import type { Logger } from '../../core/platform/ports.ts';
 import { Output, type Writer } from './bytes.ts';
-import { type SchemaOptions, optionProblems } from './options.ts';
+import { optionProblems, type SchemaOptions } from './options.ts';
 import type { TypeWriter } from './record-types.ts';
 import { RegistrySession } from './registry-session.ts';
 

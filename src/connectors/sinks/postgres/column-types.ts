@@ -1,7 +1,7 @@
 /** The types of columns: those that PostgreSQL's catalog describes, and those that the sink chooses for new columns. */
 
 import { isNumeric } from '../../../values/numbers.ts';
-import { type Typed, type Type, withoutNull } from '../../../values/type.ts';
+import { type Type, type Typed, withoutNull } from '../../../values/type.ts';
 import { bare } from '../../../values/value.ts';
 
 /** A column type, with domains resolved to their base types. */

@@ -1,7 +1,7 @@
 /** The fields of a key or value, and the names of their columns. */
 
 import { fieldsByName } from '../../../values/conform.ts';
-import { type Typed, ANY, type Type, withoutNull } from '../../../values/type.ts';
+import { ANY, type Type, type Typed, withoutNull } from '../../../values/type.ts';
 import { Branch, bare, type Fields, isFields, isList, type Value } from '../../../values/value.ts';
 import type { SinkValue } from '../store.ts';
 import type { Column } from './table.ts';

@@ -1,6 +1,6 @@
 /** Reads the table of each topic from PostgreSQL's catalog, creates it, and adds columns to it. */
 
-import { type Database, COPY_COMMENT, quoted, SINK_TABLE_COMMENT } from '../../postgres/database.ts';
+import { COPY_COMMENT, type Database, quoted, SINK_TABLE_COMMENT } from '../../postgres/database.ts';
 import { qualifiedType, typeOperatorsOf } from '../../postgres/names.ts';
 import { SinkError } from '../errors.ts';
 import { type CatalogType, columnTypeOf } from './column-types.ts';

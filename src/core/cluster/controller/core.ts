@@ -54,7 +54,7 @@ import { SettingReports } from './brokers/node-settings.ts';
 import { BrokerSessions } from './brokers/sessions.ts';
 import { admitBroker, unregisterBroker } from './brokers/unregister-broker.ts';
 import type { ControllerConfig } from './config.ts';
-import { type ControllerFeature, type Decider, type Reviewer, decider } from './deciders.ts';
+import { type ControllerFeature, type Decider, decider, type Reviewer } from './deciders.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
 import { Operations } from './operations/operations.ts';

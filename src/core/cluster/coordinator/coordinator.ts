@@ -44,7 +44,7 @@ import type { DelayedResponse } from './classic/responses.ts';
 import { reasonOf, rebalancesIn } from './consumer/rebalances.ts';
 import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
-import { type GroupSessions, GroupCoordinatorCore } from './core.ts';
+import { GroupCoordinatorCore, type GroupSessions } from './core.ts';
 import type { ClientInfo, Connection, Decision, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
 import { describeClassicGroup, describeGroup, listGroups } from './describe.ts';

@@ -39,7 +39,7 @@ import { ClassicGroups, type Outcome } from './classic/classic-groups.ts';
 import { type JoinContext, JoinRejection } from './classic/joining.ts';
 import { type DelayedResponse, rejectedJoin } from './classic/responses.ts';
 import { ClassicMembers, namedMember } from './consumer/classic-members.ts';
-import { type Removal, ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
+import { ConsumerGroups, type Eviction, type Removal } from './consumer/consumer-groups.ts';
 import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
 import { after, type ClientInfo, type Connection, type Decision, type Now } from './decision.ts';

@@ -1,56 +1,40 @@
-import type { Metric } from '../../platform/ports.ts';
+import { counter, gauge } from '../../platform/metrics/declare.ts';
 
 /** These metrics are reported by the active controller alone, since it coordinates all groups. */
 export const COORDINATOR_METRICS = {
-  groups: {
-    name: 'odradek_groups',
-    type: 'gauge',
+  groups: gauge('odradek_groups', {
     help: 'Number of consumer and share groups. Reported by the active controller',
-  },
-  groupsByPrincipal: {
-    name: 'odradek_principal_groups',
-    type: 'gauge',
+  }),
+  groupsByPrincipal: gauge('odradek_principal_groups', {
     labels: ['principal'],
     help: 'Groups created by each principal. Reported by the active controller',
-  },
-  limitUsage: {
-    name: 'odradek_coordinator_limit_usage_ratio',
-    type: 'gauge',
+  }),
+  limitUsage: gauge('odradek_coordinator_limit_usage_ratio', {
     labels: ['limit'],
     help: 'Used fraction of each limit on groups, members, share state and transactional ids. Per-principal and per-group limits show the highest usage. Reported by the active controller',
     worry:
       'it exceeds 0.8: find the application that leaks groups or transactional ids, or raise the limit in the `limits` config',
-  },
-  limitRejections: {
-    name: 'odradek_coordinator_limit_rejections_total',
-    type: 'counter',
+  }),
+  limitRejections: counter('odradek_coordinator_limit_rejections_total', {
     labels: ['limit'],
     help: 'Group and transaction requests rejected for exceeding a limit, by its key in the `limits` config',
     worry: 'it increases: the log names the group or transactional id',
-  },
-  members: {
-    name: 'odradek_group_members',
-    type: 'gauge',
+  }),
+  members: gauge('odradek_group_members', {
     labels: ['group'],
     help: 'Members per group. At most 10,000 empty groups are included. Reported by the active controller',
-  },
-  missedDeletions: {
-    name: 'odradek_group_missed_deletions',
-    type: 'gauge',
+  }),
+  missedDeletions: gauge('odradek_group_missed_deletions', {
     labels: ['group'],
     help: 'Partitions in which compaction has removed tombstones that the group had not read; absent if there are none. Reported by the active controller',
     worry:
       'it is present: the consumers may keep deleted keys; `odradek groups describe` names the partitions',
-  },
-  rebalances: {
-    name: 'odradek_group_rebalances_total',
-    type: 'counter',
+  }),
+  rebalances: counter('odradek_group_rebalances_total', {
     help: 'Group rebalances',
     worry: 'it increases although no consumer starts or stops: members are missing heartbeats',
-  },
-  evictions: {
-    name: 'odradek_group_evictions_total',
-    type: 'counter',
+  }),
+  evictions: counter('odradek_group_evictions_total', {
     help: 'Members removed because their session timeout or rebalance timeout expired',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;

@@ -1,8 +1,8 @@
 import { assert } from '../../platform/assert.ts';
 import { RecordCodec } from './record-codec.ts';
-import { type MetadataRecord, HEADER } from './records.ts';
+import { HEADER, type MetadataRecord } from './records.ts';
 import type { Entry, RecordDeclarations } from './section.ts';
-import { type AnySection, type MetadataState, CORE_SECTIONS } from './sections/index.ts';
+import { type AnySection, CORE_SECTIONS, type MetadataState } from './sections/index.ts';
 
 /** Sections of a feature, and the core's section that they follow in a snapshot and when a record is applied. */
 export interface AddedSections {

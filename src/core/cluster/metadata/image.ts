@@ -16,7 +16,7 @@ import { assert } from '../../platform/assert.ts';
 import { type AddedSections, MetadataFormat } from './format.ts';
 import { inOrder } from './in-order.ts';
 import type { MetadataRecord } from './records.ts';
-import { type Rules, combinedRules } from './rules.ts';
+import { combinedRules, type Rules } from './rules.ts';
 import { Entry } from './section.ts';
 import { type BrokerImage, namesOf } from './sections/brokers.ts';
 import type { MetadataState } from './sections/index.ts';

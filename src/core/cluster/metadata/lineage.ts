@@ -1,4 +1,4 @@
-import { type OffsetGap, gapsOf } from '../../protocol/recovery/offset-gaps.ts';
+import { gapsOf, type OffsetGap } from '../../protocol/recovery/offset-gaps.ts';
 import type { MetadataImage } from './image.ts';
 import type { Lineage } from './sections/topic-origins.ts';
 

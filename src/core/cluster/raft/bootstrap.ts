@@ -7,7 +7,7 @@ import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import { QuorumHello } from '../../protocol/messages/quorum-hello.ts';
 import { RaftError, tooOld } from './errors.ts';
 import { supersedes } from './quorum-id.ts';
-import { type Endpoint, type ReplicaKey, type Voter, isSame } from './types.ts';
+import { type Endpoint, isSame, type ReplicaKey, type Voter } from './types.ts';
 import { voterFromWire } from './wire.ts';
 
 /** A peer's response to a bootstrap probe: its directory id and the cluster that it belongs to. */

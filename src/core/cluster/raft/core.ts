@@ -42,7 +42,17 @@ import { adoptEpoch, armRetryTimer, followReportedLeader } from './roles.ts';
 import { broadcast } from './sending.ts';
 import { onChunkFailed, onSnapshotRequest, onSnapshotResponse, onSnapshotSaved } from './snapshots.ts';
 import { type RaftStart, RaftState } from './state.ts';
-import { type Effect, type HelloResponse, type Input, type ReplicaKey, type Request, type Response, type VoterChange, type VoterRejection, keyOf } from './types.ts';
+import {
+  type Effect,
+  type HelloResponse,
+  type Input,
+  keyOf,
+  type ReplicaKey,
+  type Request,
+  type Response,
+  type VoterChange,
+  type VoterRejection,
+} from './types.ts';
 import {
   changeVoters,
   isRemovalCommitted,

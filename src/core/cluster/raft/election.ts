@@ -1,7 +1,13 @@
 import { lacksCommitted } from './epoch-history.ts';
 import { adoptEpoch, armElectionTimer, armRetryTimer, becomeLeader } from './roles.ts';
 import type { Ballot, RaftState } from './state.ts';
-import { type EndEpochRequest, type ReplicaKey, type VoteRequest, type VoteResponse, keyOf } from './types.ts';
+import {
+  type EndEpochRequest,
+  keyOf,
+  type ReplicaKey,
+  type VoteRequest,
+  type VoteResponse,
+} from './types.ts';
 
 const HINTED_ATTEMPTS_MAX = 10;
 

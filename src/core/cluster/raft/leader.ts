@@ -13,7 +13,14 @@ import {
 import { resign } from './roles.ts';
 import { broadcast, sendAppends, sendHeartbeat } from './sending.ts';
 import type { RaftState } from './state.ts';
-import { type AppendRequest, type AppendResponse, type HelloRequest, type ReplicaKey, type Request, keyOf } from './types.ts';
+import {
+  type AppendRequest,
+  type AppendResponse,
+  type HelloRequest,
+  keyOf,
+  type ReplicaKey,
+  type Request,
+} from './types.ts';
 
 /**
  * Handles an append response from a replica in the current epoch.

@@ -10,10 +10,10 @@ import { QuorumHello } from '../../protocol/messages/quorum-hello.ts';
 import { Vote } from '../../protocol/messages/vote.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import type { Complete } from '../../protocol/schema.ts';
-import { type ConfiguredVoter, type Membership, Bootstrap } from './bootstrap.ts';
+import { Bootstrap, type ConfiguredVoter, type Membership } from './bootstrap.ts';
 import { RaftCore, type RaftStart } from './core.ts';
-import { type QuorumDescription, describeQuorum } from './describe.ts';
-import { type StateMachine, RaftDriver } from './driver.ts';
+import { describeQuorum, type QuorumDescription } from './describe.ts';
+import { RaftDriver, type StateMachine } from './driver.ts';
 import { RaftError, tooOld } from './errors.ts';
 import { checkNotSuperseded, GenerationFence } from './generation-fence.ts';
 import { HistoryEraser } from './history-eraser.ts';
@@ -21,9 +21,20 @@ import { LogMarks } from './log-marks.ts';
 import { sampleQuorum } from './metrics.ts';
 import { parseQuorumId } from './quorum-id.ts';
 import { RejectedPeers } from './rejected-peers.ts';
-import { type RaftStorageLimits, type Recovered, DEFAULT_STORAGE_LIMITS, RaftStorage } from './storage.ts';
+import { DEFAULT_STORAGE_LIMITS, RaftStorage, type RaftStorageLimits, type Recovered } from './storage.ts';
 import { TwinDetector, TwinWait } from './twins.ts';
-import { type Endpoint, type RaftLimits, type ReplicaKey, type Request, type Response, type Role, type Voter, type VoterChange, DEFAULT_RAFT_LIMITS, isSame } from './types.ts';
+import {
+  DEFAULT_RAFT_LIMITS,
+  type Endpoint,
+  isSame,
+  type RaftLimits,
+  type ReplicaKey,
+  type Request,
+  type Response,
+  type Role,
+  type Voter,
+  type VoterChange,
+} from './types.ts';
 import { VoterAdmin } from './voter-admin.ts';
 import {
   reportedVoters,

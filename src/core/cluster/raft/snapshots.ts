@@ -1,7 +1,7 @@
 import { assert } from '../../platform/assert.ts';
 import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { checkLeaderHasCommitted, findReusedEpoch } from './epoch-history.ts';
-import { type Progress, becomeProbe } from './progress.ts';
+import { becomeProbe, type Progress } from './progress.ts';
 import { adoptEpoch, followLeader } from './roles.ts';
 import { sendAppends, sendChunk } from './sending.ts';
 import type { IncomingSnapshot, RaftState } from './state.ts';

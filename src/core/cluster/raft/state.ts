@@ -4,7 +4,20 @@ import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { RaftError } from './errors.ts';
 import { type LogPosition, LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
-import { type Effect, type Entry, type HardState, type LogTrust, type RaftLimits, type ReplicaKey, type Request, type Response, type Role, type SnapshotMeta, type Voter, isSame } from './types.ts';
+import {
+  type Effect,
+  type Entry,
+  type HardState,
+  isSame,
+  type LogTrust,
+  type RaftLimits,
+  type ReplicaKey,
+  type Request,
+  type Response,
+  type Role,
+  type SnapshotMeta,
+  type Voter,
+} from './types.ts';
 import { isIn } from './voter-set.ts';
 
 /** The initial state of a `RaftCore`: the data recovered from disk, and the settings. */

@@ -5,10 +5,17 @@ import { crc32c } from '../../protocol/bytes/crc32c.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { RaftError } from './errors.ts';
 import type { LogBase, LogPosition } from './log-view.ts';
-import { type SnapshotHeader, listSnapshots, readSnapshot, readSnapshotChunk, snapshotName, writeSnapshot } from './snapshot-file.ts';
+import {
+  listSnapshots,
+  readSnapshot,
+  readSnapshotChunk,
+  type SnapshotHeader,
+  snapshotName,
+  writeSnapshot,
+} from './snapshot-file.ts';
 import type { Entry, HardState, PersistEffect, SnapshotMeta, Voter } from './types.ts';
-import { type WalRecord, encodeFrame, fitsMarkedFrame, recordBytes } from './wal-format.ts';
-import { type WalFile, recoverWal, walName, walSequences } from './wal-recovery.ts';
+import { encodeFrame, fitsMarkedFrame, recordBytes, type WalRecord } from './wal-format.ts';
+import { recoverWal, type WalFile, walName, walSequences } from './wal-recovery.ts';
 
 export interface RaftStorageLimits {
   /** The size at which a WAL file is rolled. */

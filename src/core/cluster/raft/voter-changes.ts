@@ -1,10 +1,17 @@
 import { assert } from '../../platform/assert.ts';
 import { keepsEpochHistory, withOwnEpoch } from './epoch-history.ts';
-import { type Progress, newProgress } from './progress.ts';
+import { newProgress, type Progress } from './progress.ts';
 import { NO_OP } from './roles.ts';
 import { broadcast } from './sending.ts';
 import type { RaftState } from './state.ts';
-import { type ReplicaKey, type VoterChange, type VoterRejection, type VoterSet, isSame, keyOf } from './types.ts';
+import {
+  isSame,
+  keyOf,
+  type ReplicaKey,
+  type VoterChange,
+  type VoterRejection,
+  type VoterSet,
+} from './types.ts';
 
 /**
  * Returns the voter set that results from a change, or the reason for rejecting the change.

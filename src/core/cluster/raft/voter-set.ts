@@ -1,5 +1,5 @@
 import { assert } from '../../platform/assert.ts';
-import { type Entry, type ReplicaKey, type Voter, type VoterSet, isSame } from './types.ts';
+import { type Entry, isSame, type ReplicaKey, type Voter, type VoterSet } from './types.ts';
 
 export const isIn = (set: VoterSet, replica: ReplicaKey): boolean =>
   set.voters.some((voter) => isSame(voter, replica));

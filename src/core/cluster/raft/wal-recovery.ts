@@ -2,7 +2,7 @@ import type { Disk, Logger } from '../../platform/ports.ts';
 import { RaftError } from './errors.ts';
 import type { LogPosition } from './log-view.ts';
 import type { Entry, HardState } from './types.ts';
-import { type WalRecord, decodeFrame, hasFrameAfter, isTornFrame } from './wal-format.ts';
+import { decodeFrame, hasFrameAfter, isTornFrame, type WalRecord } from './wal-format.ts';
 
 /** One file of the log. It may be deleted once a snapshot covers `maxIndex`, the highest index in it. */
 export interface WalFile {

@@ -1,78 +1,57 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { nodeDisk } from '../disk/node-disk.ts';
-import type { DiskSpace, Meter, Metric } from '../ports.ts';
+import type { DiskSpace, Meter } from '../ports.ts';
 import { packageVersion } from '../process/package.ts';
+import { counter, gauge, histogram } from './declare.ts';
 
 /** Process metrics. Where Node.js dashboards expect a standard name, that name is used. */
 export const PROCESS_METRICS = {
-  startTime: {
-    name: 'process_start_time_seconds',
-    type: 'gauge',
+  startTime: gauge('process_start_time_seconds', {
     help: 'Start time of the process, in seconds since the Unix epoch',
     worry: 'it changes without a planned restart',
-  },
-  cpu: {
-    name: 'process_cpu_seconds_total',
-    type: 'counter',
+  }),
+  cpu: counter('process_cpu_seconds_total', {
     help: 'CPU time used, user and system, all threads',
     worry: 'its rate approaches 1, since the event loop is single-threaded',
-  },
-  residentMemory: {
-    name: 'process_resident_memory_bytes',
-    type: 'gauge',
+  }),
+  residentMemory: gauge('process_resident_memory_bytes', {
     help: 'Resident memory of the process',
     worry: 'it grows for hours under steady load',
-  },
-  heapUsed: {
-    name: 'nodejs_heap_size_used_bytes',
-    type: 'gauge',
+  }),
+  heapUsed: gauge('nodejs_heap_size_used_bytes', {
     help: 'Used size of the V8 heap',
     worry: 'it stays near the limit (--max-old-space-size)',
-  },
-  heapTotal: { name: 'nodejs_heap_size_total_bytes', type: 'gauge', help: "Size of V8's heap" },
-  external: {
-    name: 'nodejs_external_memory_bytes',
-    type: 'gauge',
+  }),
+  heapTotal: gauge('nodejs_heap_size_total_bytes', { help: "Size of V8's heap" }),
+  external: gauge('nodejs_external_memory_bytes', {
     help: 'Off-heap memory held by JavaScript objects, including array buffers',
-  },
-  arrayBuffers: {
-    name: 'nodejs_array_buffers_bytes',
-    type: 'gauge',
+  }),
+  arrayBuffers: gauge('nodejs_array_buffers_bytes', {
     help: 'Memory in array buffers, which hold record batches and messages',
     worry: 'it is far above limits.tailCacheBytesMax plus the data in flight',
-  },
-  loopDelay: {
-    name: 'odradek_event_loop_delay_seconds',
-    type: 'gauge',
+  }),
+  loopDelay: gauge('odradek_event_loop_delay_seconds', {
     labels: ['percentile'],
     help: 'Event loop delay since the last scrape, at percentiles 50, 90, 99 and 100',
     worry: 'percentile 99 is above 0.1, since the delay adds to request latency',
-  },
-  diskFree: {
-    name: 'odradek_disk_free_bytes',
-    type: 'gauge',
+  }),
+  diskFree: gauge('odradek_disk_free_bytes', {
     help: 'Free space on the volume of the data directory',
     worry: 'the disk will be full within a day; all writes then fail',
-  },
-  diskSize: {
-    name: 'odradek_disk_size_bytes',
-    type: 'gauge',
+  }),
+  diskSize: gauge('odradek_disk_size_bytes', {
     help: 'Size of the volume of the data directory',
-  },
-  sync: {
-    name: 'odradek_fsync_seconds',
-    type: 'histogram',
+  }),
+  sync: histogram('odradek_fsync_seconds', {
     labels: ['log'],
     help: 'Latency of fdatasync, for partition logs (partitions) and the metadata log (metadata)',
     worry: 'its 0.99 quantile is above 0.1: every acks=all write waits for it on each in-sync replica',
-  },
-  buildInfo: {
-    name: 'odradek_build_info',
-    type: 'gauge',
+  }),
+  buildInfo: gauge('odradek_build_info', {
     labels: ['version', 'node_version'],
     help: 'Always 1; the labels give the Odradek and Node.js versions',
-  },
-} satisfies Record<string, Metric>;
+  }),
+} as const;
 
 /** The sampling interval of the event loop monitor. It is subtracted from each sample to get the delay. */
 const RESOLUTION_MS = 10;

@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 const topics = () => array(struct({ name: string(), partitions: array(int32()) }));

@@ -1,4 +1,4 @@
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, string, struct, uint16, uuid } from '../schema.ts';
 
 /** Promotes an observer of the metadata quorum to a voter once it has caught up (KIP-853). */

@@ -1,5 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { int8, int16, int32, int64, struct } from '../schema.ts';
 
 /** The counters from which blocks are allocated. The last two hold the serial numbers of owned ids. */

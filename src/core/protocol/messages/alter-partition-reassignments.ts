@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
 /** Starts partition reassignments, or cancels one if `replicas` is null (KIP-455, KIP-860). */

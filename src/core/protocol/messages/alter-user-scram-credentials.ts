@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { ARRAY_LENGTH_MAX, array, bytes, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Sets and removes the passwords of users, which are salted before they are sent (KIP-554). */

@@ -1,4 +1,4 @@
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** The `clientSoftwareName` of the commands `sink` and `source`, whose client id is that of all commands. */

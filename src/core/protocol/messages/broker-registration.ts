@@ -1,5 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';

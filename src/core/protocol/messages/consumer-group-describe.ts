@@ -1,5 +1,5 @@
 import { TOPICS_OF_GROUP } from '../access/access.ts';
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 

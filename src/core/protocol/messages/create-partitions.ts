@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
 /** Adds partitions to topics. `count` is the topic's new total number of partitions. */

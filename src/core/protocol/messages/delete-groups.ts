@@ -1,4 +1,4 @@
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** Deletes empty groups and their offsets. */

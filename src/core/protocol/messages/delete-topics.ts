@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { ZERO_UUID } from '../bytes/uuid.ts';
 import { ARRAY_LENGTH_MAX, array, int16, int32, string, struct, uuid } from '../schema.ts';
 

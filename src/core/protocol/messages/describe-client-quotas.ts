@@ -1,4 +1,4 @@
-import { type RequestOf, api } from '../api.ts';
+import { api, type RequestOf } from '../api.ts';
 import { array, bool, float64, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Describes the user and client id quotas that match a filter (KIP-546). */

@@ -1,4 +1,4 @@
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Describes the state of transactional ids, including the partitions of open transactions (KIP-664). */

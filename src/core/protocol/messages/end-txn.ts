@@ -1,4 +1,4 @@
-import { type RequestOf, api } from '../api.ts';
+import { api, type RequestOf } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**

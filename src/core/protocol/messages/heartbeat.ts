@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { int16, int32, string, struct } from '../schema.ts';
 
 /** Keeps a classic group member's session alive. The response indicates whether the member must rejoin. */

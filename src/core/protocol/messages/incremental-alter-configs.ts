@@ -1,5 +1,5 @@
 import { ALTERING_CONFIGS } from '../access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
 import { alteredResources, rejectResources } from './altered-resources.ts';
 

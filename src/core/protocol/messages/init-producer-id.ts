@@ -1,4 +1,4 @@
-import { type ResponseOf, api } from '../api.ts';
+import { api, type ResponseOf } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Allocates a producer id, or bumps the epoch of an existing producer id (KIP-360). */

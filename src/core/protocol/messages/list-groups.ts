@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** The maximum number of groups in a response, equal to the largest allowed value of `limits.groupsMax`. */

@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /** Lists ongoing reassignments of the given partitions, or of all partitions if `topics` is null (KIP-455). */

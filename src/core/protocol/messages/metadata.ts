@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 

@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
 /** Returns the end offset of a leader epoch, which lets consumers detect log truncation (KIP-320). */

@@ -1,5 +1,5 @@
 import { TOPICS_OF_GROUP } from '../access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { ERROR_CODE } from '../errors/errors.ts';
 import { array, bool, type Infer, int8, int16, int32, int64, string, struct, uint16 } from '../schema.ts';
 

@@ -1,5 +1,5 @@
 import { NODES_ONLY } from '../access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../api.ts';
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 import { EPOCH_HISTORY } from './append-entries.ts';
 

@@ -3,7 +3,7 @@ import { KafkaError } from '../../protocol/errors/errors.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import type { Fields } from '../../security/admission.ts';
 import type { BrokerContext } from './context.ts';
-import { type QuotaTraits, type RequestContext, type Handler, isPeer } from './request-context.ts';
+import { type Handler, isPeer, type QuotaTraits, type RequestContext } from './request-context.ts';
 
 interface ServesOptions {
   /** True if any broker accepts the request and may forward it to the active controller. */

@@ -2,7 +2,8 @@
 
 import * as z from 'zod';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
-import type { Metric, Platform } from '../../platform/ports.ts';
+import { counter } from '../../platform/metrics/declare.ts';
+import type { Platform } from '../../platform/ports.ts';
 import { ENCRYPTIONS, invalidSetting } from '../../storage/object-store/location.ts';
 import type { ObjectStore } from '../../storage/object-store/object-store.ts';
 import { REMOTE_READ_DEFAULTS } from '../../storage/tiering/read/remote-reader.ts';
@@ -82,12 +83,10 @@ export const tieredStorage = z
   });
 
 export const OBJECT_STORE_METRICS = {
-  retries: {
-    name: 'odradek_object_store_retries_total',
-    type: 'counter',
+  retries: counter('odradek_object_store_retries_total', {
     help: 'Requests to S3 that were repeated after a timeout, a network error or a server error',
-  },
-} as const satisfies Record<string, Metric>;
+  }),
+} as const;
 
 /** Opens the configured store on the real platform. @throws ObjectStoreError if the AWS SDK is not installed */
 export async function openTieredStore(

@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
+import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { ZERO_UUID } from '../../../core/protocol/bytes/uuid.ts';
 import { array, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 

@@ -1,5 +1,5 @@
 import { TOPICS_OF_GROUP } from '../../../core/protocol/access/access.ts';
-import { type ResponseOf, api } from '../../../core/protocol/api.ts';
+import { api, type ResponseOf } from '../../../core/protocol/api.ts';
 import { authorizedOperations } from '../../../core/protocol/messages/authorized-operations.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { exceededLimit } from './worker-limits.ts';

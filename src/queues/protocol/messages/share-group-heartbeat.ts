@@ -1,4 +1,4 @@
-import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
+import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../../../core/protocol/schema.ts';
 import { exceededLimit } from './worker-limits.ts';

@@ -1,5 +1,5 @@
 import { NODES_ONLY } from '../../../core/protocol/access/access.ts';
-import { type RequestOf, type ResponseOf, api } from '../../../core/protocol/api.ts';
+import { api, type RequestOf, type ResponseOf } from '../../../core/protocol/api.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
 import {
   array,

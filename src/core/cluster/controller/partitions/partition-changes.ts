@@ -1,5 +1,5 @@
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { type MetadataImage, type PartitionImage, NO_LEADER } from '../../metadata/image.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 
 /**

@@ -5,7 +5,7 @@ import type { GroupImage } from '../../metadata/sections/groups.ts';
 import { after, type Connection, type Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { ClassicGroup, isRebalancing } from './classic-group.ts';
-import { type ClassicState, type ClassicMember, topicsOf } from './member.ts';
+import { type ClassicMember, type ClassicState, topicsOf } from './member.ts';
 import type { DelayedResponse } from './responses.ts';
 
 /** The records to append, and the responses to send once they are committed. */

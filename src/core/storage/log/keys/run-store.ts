@@ -1,7 +1,7 @@
 /** Keeps the runs of one log: small ones in memory, and the others in files of the partition directory. */
 
 import { asError } from '../../../platform/as-error.ts';
-import { type Disk, type DiskFile, type Logger, DiskError } from '../../../platform/ports.ts';
+import { type Disk, DiskError, type DiskFile, type Logger } from '../../../platform/ports.ts';
 import type { FilePool } from '../files/file-pool.ts';
 import type { FreeSpace } from '../files/free-space.ts';
 import { pathOf } from '../files/log-files.ts';
