@@ -3,6 +3,7 @@
  * Node.js. On any other platform, such as the simulator, call `new CoreClient(new ClientContext(options, ports))`.
  */
 
+import { withEdition } from '../platform/editions.ts';
 import { CoreAdmin } from './admin/core-admin.ts';
 import type { AdminOptions } from './admin/types.ts';
 import type { ClientContext } from './client-context.ts';
@@ -11,9 +12,8 @@ import { type CloseOptions, closeWithin } from './close-limit.ts';
 import type { Closable } from './closing.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import { Consumer } from './consumer/consumer.ts';
-import { consumerOptionsFor } from './consumer/edition.ts';
 import { CONSUMER_RULES, type ConsumerOptions } from './consumer/options.ts';
-import { closedError } from './errors.ts';
+import { ClientError, closedError } from './errors.ts';
 import { addKafkaJsStubs, checkEvent } from './kafkajs-hints.ts';
 import type { ClientMetrics } from './metrics.ts';
 import type { Rules } from './option-rules.ts';
@@ -185,3 +185,17 @@ export class CoreClient<E extends number = number> {
 
 addKafkaJsStubs('producer', Producer);
 addKafkaJsStubs('consumer', Consumer);
+
+/** @throws ClientError `INVALID_CONFIG` if a group has two different starts */
+function consumerOptionsFor(edition: number | undefined, given: ConsumerOptions): ConsumerOptions {
+  const options = withEdition(edition, 'consumer', withEdition(edition, 'readers', given));
+  const { group, from, autoOffsetReset } = options;
+  if (edition === undefined || group === undefined) return options;
+  if (from !== 'earliest' && from !== 'latest') return withEdition(edition, 'group', options);
+  if ((autoOffsetReset ?? from) !== from)
+    throw new ClientError(
+      'INVALID_CONFIG',
+      'consumer: with a group, from and autoOffsetReset both choose the start of a new group; remove from',
+    );
+  return { ...options, from: 'committed', autoOffsetReset: from };
+}

@@ -17,10 +17,10 @@ import { partitionName } from '../../topic-partition.ts';
 import { AdminCalls } from '../calls.ts';
 import type { CoreAdmin } from '../core-admin.ts';
 import { fetchMinIsrs } from '../min-isrs.ts';
+import type { AdminRequests } from '../requests.ts';
 import { check } from '../retry.ts';
 import type { ClusterDescription, QuorumDescription } from '../types.ts';
-import { fetchBrokerLogs } from './cluster-health.ts';
-import { staleVotersConfigs } from './voters-config.ts';
+import { fetchBrokerLogs, queryBrokers } from './cluster-health.ts';
 
 export interface FailureReport {
   readonly impacts: readonly FailureImpact[] | null;
@@ -134,4 +134,39 @@ async function computeReport(
     ? ['The impact of a node failure is unknown for the topics that this principal may not describe.']
     : [];
   return { ...found, advice: [...caveats, ...failureAdvice(state, found)] };
+}
+
+type Configs = readonly { readonly name: string; readonly value: string | null }[];
+
+/** Returns one line of advice per affected node. A cluster with one voter has no other node to rejoin. */
+async function staleVotersConfigs(
+  admin: AdminRequests,
+  cluster: ClusterDescription,
+  voterIds: readonly number[],
+): Promise<string[]> {
+  if (voterIds.length < 2) return [];
+  const configs = await queryBrokers(admin, cluster, (quick, broker) => quick.describeConfigs({ broker }));
+  const nodeIds = cluster.brokers.map(({ id }) => id);
+  return [...configs].flatMap(([id, ofNode]) => adviceFor(id, ofNode, nodeIds, voterIds) ?? []);
+}
+
+function adviceFor(
+  id: number,
+  configs: Configs,
+  nodeIds: readonly number[],
+  voterIds: readonly number[],
+): string | undefined {
+  const configured = (key: string) => configs.find(({ name }) => name === key)?.value;
+  const lead = `With an empty disk, node ${id} would`;
+  if (configured('bootstrapAlone') === 'true')
+    return `${lead} create a second cluster. Remove "bootstrapAlone" from its config, and restart it.`;
+  const listed = configured('voters')?.split(',');
+  const others = listed?.map((voter) => Number.parseInt(voter, 10)).filter((other) => other !== id);
+  if (!others || others.some((other) => nodeIds.includes(other))) return undefined;
+  const outcome = others.length === 0 ? 'create a second cluster' : 'not find the cluster';
+  const voters = voterIds.toSorted((a, b) => a - b).join(', ');
+  return (
+    `${lead} ${outcome}, because "voters" in its config lists no other node of this one. ` +
+    `List nodes ${voters} in "voters" in every config file, and restart node ${id}.`
+  );
 }

@@ -6,8 +6,8 @@ import type { GroupMemberImage } from '../../metadata/image.ts';
 import type { ClientInfo } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { NO_PARTITIONS } from '../partitions.ts';
+import { JOIN_EPOCH } from '../validate.ts';
 import type { Holding } from './reconcile.ts';
-import { type Subscription, sameSubscription, subscriptionOf } from './subscription.ts';
 
 export interface Member extends Holding, Subscription {
   readonly memberId: string;
@@ -138,3 +138,29 @@ const isSame = (a: Member, b: Member): boolean =>
   a.sessionTimeoutMs === b.sessionTimeoutMs &&
   a.serverAssignor === b.serverAssignor &&
   sameSubscription(a, b);
+
+interface Subscription {
+  readonly subscribedTopicNames: readonly string[];
+  /** A pattern that matches additional topic names. */
+  readonly subscribedTopicRegex: string | null;
+}
+
+/**
+ * Returns a member's subscription after a heartbeat. The joining heartbeat carries the full subscription.
+ * Later heartbeats omit unchanged fields, and send an empty string to clear the topic pattern.
+ */
+function subscriptionOf(
+  request: ConsumerGroupHeartbeatRequest,
+  known: Subscription | undefined,
+): Subscription {
+  const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = request;
+  const before = request.memberEpoch === JOIN_EPOCH ? undefined : known;
+  return {
+    subscribedTopicNames: names ? [...new Set(names)].sort() : (before?.subscribedTopicNames ?? []),
+    subscribedTopicRegex: (pattern ?? before?.subscribedTopicRegex) || null,
+  };
+}
+
+const sameSubscription = (a: Subscription, b: Subscription): boolean =>
+  a.subscribedTopicRegex === b.subscribedTopicRegex &&
+  a.subscribedTopicNames.join() === b.subscribedTopicNames.join();
