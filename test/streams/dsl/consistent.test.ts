@@ -1,6 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../../chaos/sim/prng.ts';
-import { Bank, type Change, defineViews, TABLES, VIEWS } from '../../../chaos/workloads/streams/transfers/bank.ts';
+import {
+  Bank,
+  type Change,
+  defineViews,
+  TABLES,
+  VIEWS,
+} from '../../../chaos/workloads/streams/transfers/bank.ts';
 import {
   count,
   string,
