@@ -3,9 +3,12 @@
 import type { PartitionOffset } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 
-/** Rejects anything but an array. Iterating over a string would treat each character as a name. */
+/**
+ * Rejects anything but an array, because iterating over a string would treat each character as a name. Returns a
+ * copy, because the caller may reuse its array while the call's code loads.
+ */
 export function listOf<T>(given: readonly T[], one: string): readonly T[] {
-  if (Array.isArray(given)) return given;
+  if (Array.isArray(given)) return [...given];
   throw new ClientError('INVALID_CONFIG', `admin: expected an array, [${one}], not ${typeof given}`);
 }
 

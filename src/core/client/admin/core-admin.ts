@@ -361,9 +361,10 @@ export class CoreAdmin {
   }
 
   /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
-  deleteGroups(groupIds: readonly string[], options?: CallbackOptions): Promise<void> {
+  async deleteGroups(groupIds: readonly string[], options?: CallbackOptions): Promise<void> {
+    const wanted = listOf(groupIds, 'groupId');
     return this.#call(options, async (ops, calls) => {
-      for (const groupId of listOf(groupIds, 'groupId'))
+      for (const groupId of wanted)
         await calls.change('GROUP_ID_NOT_FOUND', (attempt) =>
           ops.deleteGroup(this.#cluster, groupId, attempt),
         );
@@ -401,10 +402,21 @@ export class CoreAdmin {
   }
 
   /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
-  alterOffsets(groupId: string, offsets: readonly PartitionOffset[], options?: CallOptions): Promise<void> {
+  async alterOffsets(
+    groupId: string,
+    offsets: readonly PartitionOffset[],
+    options?: CallOptions,
+  ): Promise<void> {
+    const wanted = offsets.map(({ topic, partition, offset, leaderEpoch = -1, metadata = null }) => ({
+      topic,
+      partition,
+      offset,
+      leaderEpoch,
+      metadata,
+    }));
     return this.#call(options, (ops, calls) =>
       calls.request(({ deadlineMs, signal }) => {
-        const alter = () => ops.alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs, signal);
+        const alter = () => ops.alterGroupOffsets(this.#cluster, groupId, wanted, deadlineMs, signal);
         return abortable(this.#cluster.acrossSwitch(alter), signal);
       }),
     );
