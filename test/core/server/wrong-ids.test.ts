@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import { nodeConfig } from '../../../src/core/server/config/config-check.ts';
@@ -21,6 +21,16 @@ test('bootstrapping with duplicate node ids reports which id is at which address
   const isSaid = () => node.waitingFor?.includes('the address belongs to node 1, not node 2') === true;
   expect(await world.runUntil(isSaid, 5000)).toBe(true);
   expect(node.waitingFor).toMatch(/^waiting for voter 2 to respond .+ \(voter 2: /);
+});
+
+test('a node looks up an address again if it has led to another node', async () => {
+  const world = new SimWorld({ seed: 1 });
+  const voters = ['1@a:7001', '2@b:7001'];
+  const expire = vi.spyOn(world.node('a').platform.network, 'expire');
+  await start(world, 'a', 1, voters);
+  await start(world, 'b', 1, voters);
+  expect(await world.runUntil(() => expire.mock.calls.length > 0, 5000)).toBe(true);
+  expect(expire).toHaveBeenCalledWith(expect.stringContaining('//b:7001'));
 });
 
 test('a node with the id of a live node reports why it cannot register', async () => {

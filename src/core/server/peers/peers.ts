@@ -194,6 +194,7 @@ export class Peers {
     let receiver: ConnectionHandlers | undefined;
     const { network } = this.#options.platform;
     const client = this.#open(id, url, this.#onDemandTimeoutMs, {
+      expire: (to) => network.expire?.(to),
       connect: (to, options, ofClient) => {
         receiver = ofClient;
         connection = network.connect(to, options, {

@@ -373,14 +373,16 @@ export class RpcSession {
 
   /** Verifies the node id and the cluster id, since the address may have been reassigned to another node. */
   #checkServer({ nodeId = -1, clusterId }: ApiVersionsResponse): void {
-    const { serverId, serverClusterId } = this.#options;
+    const { serverId, serverClusterId, dialer, url } = this.#options;
     this.#nodeId = nodeId;
     const expected = serverClusterId?.();
-    if (expected && clusterId && clusterId !== expected)
-      throw new Error(`the address belongs to the cluster ${clusterId}, not ${expected}`);
-    if (serverId === undefined || nodeId < 0 || nodeId === serverId) return;
-    this.#options.dialer.expire?.(this.#options.url);
-    throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
+    const isForeign = expected && clusterId && clusterId !== expected;
+    if (!isForeign && (serverId === undefined || nodeId < 0 || nodeId === serverId)) return;
+    dialer.expire?.(url);
+    const owner = isForeign
+      ? `the cluster ${clusterId}, not ${expected}`
+      : `node ${nodeId}, not node ${serverId}`;
+    throw new Error(`the address belongs to ${owner}`);
   }
 
   async #authenticate(): Promise<void> {
