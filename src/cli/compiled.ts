@@ -23,17 +23,18 @@ type ModuleFunction = (
   directory: string,
 ) => void;
 
-/** The dependencies of the programs that are only ES modules. */
-const ES_MODULES = ['jose', 'oauth4webapi', 'yargs'];
+/** The dependencies and optional peers of the programs that are only ES modules. */
+const ES_MODULES = ['hyparquet-writer', 'jose', 'oauth4webapi', 'yargs'];
 const imported = new Map<string, unknown>();
 
 /** Imports the ES modules in advance if `require` cannot load them, as under `--no-experimental-require-module`. */
 export async function importUnrequirable(): Promise<void> {
   if (process.features.require_module) return;
   for (const name of ES_MODULES) {
-    const namespace = await import(name);
+    // The program reports a missing package once it needs that package.
+    const namespace = await import(name).catch(() => undefined);
     // `require` also prefers the export with this name.
-    imported.set(name, namespace['module.exports'] ?? namespace);
+    if (namespace) imported.set(name, namespace['module.exports'] ?? namespace);
   }
 }
 

@@ -36,11 +36,14 @@ test('the commands run if require cannot load ES modules', async () => {
   expect(await run(root, node, flag, 'bin/cluster', '--help')).toContain('Show help');
 
   const program = readFileSync(join(root, 'dist/programs/odradek.cjs'), 'utf8');
-  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const names = Object.keys(dependencies).filter((name) => program.includes(`require("${name}")`));
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const names = Object.keys({ ...dependencies, ...peerDependencies })
+    .sort()
+    .filter((name) => program.includes(`require("${name}")`));
   const code = `for (const name of ${JSON.stringify(names)}) try { require(name) } catch { console.log(name) }`;
   // `src/cli/compiled.ts` must list each of these.
   expect((await run(root, node, flag, '--eval', code)).match(/\S+/g)).toEqual([
+    'hyparquet-writer',
     'jose',
     'oauth4webapi',
     'yargs',
