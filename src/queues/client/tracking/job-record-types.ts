@@ -61,7 +61,10 @@ export type JobStateCounts = Readonly<Record<JobState, number>>;
 export interface CleanJobsOptions extends CallOptions {
   /** The state of the jobs to remove. Finished jobs are deleted, and the others are cancelled. */
   readonly state: Exclude<JobState, 'running'>;
-  /** Removes only the jobs that entered the state at least this many milliseconds ago. Default 0. */
+  /**
+   * Removes only the jobs that entered the state at least this many milliseconds ago. Default 0. The caller's clock
+   * selects the failed jobs, because the caller deletes their dead letters.
+   */
   readonly olderThanMs?: number | undefined;
 }
 
