@@ -38,8 +38,9 @@ format: node_modules/.installed ## Format the code and apply safe lint fixes
 	npx --no-install biome check --write .
 docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call run,docs/generate/main,dist/docs/generate.js)
+SITE = dist/site
 site: node_modules/.installed ## Build the manual as a site with navigation and search, in dist/site
-	@$(call run,docs/generate/site,dist/docs/site.js) '$(or $(SITE),dist/site)' && echo "To read it: npx esbuild --servedir='$(or $(SITE),dist/site)' --serve=127.0.0.1:8000"
+	@$(call run,docs/generate/site,dist/docs/site.js) '$(SITE)' && echo "To read it: npx esbuild --servedir='$(SITE)' --serve=127.0.0.1:8000"
 surface: build ## Record additions to the public API in its snapshot (ACCEPT_BREAKS=1 also records removals and changes)
 	@UPDATE_SURFACE=1 npx --no-install vitest run test/releases/surface/
 release: node_modules/.installed ## Build the tarball, its SBOM, license notices and checksums in dist/release
@@ -50,7 +51,7 @@ clean: ## Remove dist/ and node_modules/
 
 ##@ Test
 test: $(if $(ONLY),node_modules/.installed,build) ## Run the checks and the quick tests (ONLY=raft for one layer, ONLY=core without features, SEED=7)
-	@$(if $(ONLY),test/run-layer '$(ONLY)',$(MAKE) --no-print-directory -j2 check test-quick)
+	@$(if $(ONLY),test/run-layer '$(ONLY)',make --no-print-directory -j2 check test-quick)
 test-quick test-rest: build
 	@npx --no-install vitest run --mode $(@:test-%=%)
 test-rest: ## Run the slower tests that make test leaves out, except the long ones
