@@ -64,7 +64,10 @@ export function headlineFigures(): string {
       ['Node.js: one caller produces while a group consumes', ...mainJob(page, 'One caller')],
       ['Bulk produce, 100-byte records', ...againstKafka(page, 'produce 100 B')],
       ['Bulk consume, 1 KiB records', ...againstKafka(page, 'kcat reads 1 KiB without pauses')],
-      ['Pause in writes after a leader is killed', ...againstKafka(page, 'SIGKILL of a leader: pause')],
+      [
+        "Pause in the writes of Kafka's Java producer after a leader is killed",
+        ...againstKafka(page, 'SIGKILL of a leader: pause'),
+      ],
       ['Job queue, 50 callers', ...againstBullmq(page, '50 callers, concurrency 50')],
       ['Job queue, one caller', ...againstBullmq(page, 'One caller, concurrency 1')],
       ["BullMQ's API on Odradek, relative throughput", ...bullmqOnOdradek(page)],
