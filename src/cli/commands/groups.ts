@@ -54,7 +54,9 @@ export const groupsCommand = commandGroup(
         'to-earliest': flag('Reset to the log start offset'),
         'to-latest': flag('Reset to the end offset, skipping all existing records'),
         'to-offset': int('Reset to this offset, clamped to the available range', 0),
-        'to-timestamp': text('Reset to the first record at or after this time (ms or ISO 8601)'),
+        'to-timestamp': text(
+          'Reset to the first record at or after this time (ISO 8601, UTC by default, or ms)',
+        ),
         'shift-by': {
           ...parsed('Move forward by this many offsets, or back if negative', parseShift),
           ...NUMERIC,
