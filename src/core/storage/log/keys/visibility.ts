@@ -17,8 +17,10 @@ export class Visibility {
   readonly #open = new Map<number, number>();
   readonly #aborted = new Map<number, AbortedTransaction[]>();
   readonly #skipped: Map<number, number>;
+  readonly #stableOffset: number;
 
-  private constructor(skipped: Map<number, number>) {
+  private constructor(skipped: Map<number, number>, stableOffset: number) {
+    this.#stableOffset = stableOffset;
     this.#skipped = skipped;
   }
 
@@ -29,7 +31,7 @@ export class Visibility {
     toOffset: number,
     skipped: Map<number, number>,
   ): Promise<Visibility> {
-    const visibility = new Visibility(skipped);
+    const visibility = new Visibility(skipped, log.lastStableOffset);
     // The open transactions come first, so that one that aborts during the wait is in at least one of the lists.
     if (toOffset > log.lastStableOffset)
       for (const { producerId, txnStartOffset } of log.producers())
@@ -44,7 +46,8 @@ export class Visibility {
 
   isCommitted(producerId: number, offset: number): boolean {
     const openOffset = this.#open.get(producerId);
-    if (openOffset !== undefined && offset >= openOffset) {
+    // An unclean truncation can reopen a transaction. Its tiered records keep their outcome, as they do in a fetch.
+    if (openOffset !== undefined && offset >= Math.max(openOffset, this.#stableOffset)) {
       this.#skipped.set(producerId, openOffset);
       return false;
     }
