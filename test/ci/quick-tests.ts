@@ -2,7 +2,7 @@
 import type { Durations } from './selection.ts';
 
 /** A file whose recorded duration exceeds this is left out. */
-const QUICK_SECONDS_MAX = 0.5;
+const QUICK_SECONDS_MAX = 0.3;
 
 /** These run however long they take: the stored formats, simulated clusters and a real failover. */
 export const ALWAYS_QUICK: readonly string[] = [
