@@ -286,12 +286,22 @@ test('a client reads its own admin changes although one node lags', async () => 
   const client = connect();
   await write(client);
   const admin = client.admin();
-  for (let count = 0; count < 12; count++) {
-    const lagging = cluster.nodes.find((each) => each !== cluster.controller)?.machine.name as string;
-    world.schedule(150, 'catch up', world.network.stall(cluster.controller?.machine.name as string, lagging));
+  for (let count = 0; count < 24; count++) {
+    // The followers take turns, because a node that forwards a change applies it before it responds.
+    const lagging = cluster.nodes.filter((each) => each !== cluster.controller)[count % 2]?.machine
+      .name as string;
+    const lag = () =>
+      world.schedule(
+        150,
+        'catch up',
+        world.network.stall(cluster.controller?.machine.name as string, lagging),
+      );
     const name = `new${count}`;
+    lag();
     await run(admin.createTopic({ name }));
     expect(await run(admin.describeTopics([name]))).toMatchObject([{ name }]);
+    await wait(300);
+    lag();
     await run(admin.alterConfigs({ topic: name }, { 'retention.ms': 1234 }));
     expect(await run(admin.describeConfigs({ topic: name }))).toContainEqual(
       expect.objectContaining({ name: 'retention.ms', value: '1234' }),
