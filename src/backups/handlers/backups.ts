@@ -87,9 +87,8 @@ export const readBackupRecords = serves(ReadBackupRecords, async (context, reque
   const gapEndOffset = found instanceof CorruptRecords ? Math.min(found.endOffset, endOffset) : 0;
   const { records, nextOffset } =
     found instanceof CorruptRecords ? { records: [], nextOffset: offset } : found;
-  const last = records.at(-1);
-  if (last) from.afterSent?.(() => context.slabs.release(last));
-  const aborted = last ? await log.abortedBetween(offset, nextOffset) : [];
+  if (records.length > 0) from.afterSent?.(() => context.slabs.releaseAll(records));
+  const aborted = records.length > 0 ? await log.abortedBetween(offset, nextOffset) : [];
   // A log that was truncated or trimmed during the read may have forgotten aborted transactions.
   checkHistory(leaderOf(context, request, leaderEpoch).log, request);
   return {

@@ -75,7 +75,10 @@ export class Slabs {
     return message;
   }
 
-  /** Ends the handler's use of the message of which `part` is a view. Call it once per message at most, or in one go. */
+  /**
+   * Ends the handler's use of the message of which `part` is a view. A second call for the same message is safe only
+   * before the slab can be acquired again.
+   */
   releaseMessage({ buffer }: Uint8Array): void {
     const loan = this.#loans.get(buffer);
     if (!loan?.isMessage) return;
@@ -85,7 +88,7 @@ export class Slabs {
 
   /**
    * Adds a holder to the slab of `held`, and returns the new holder's own view of `part`. The slab is reused once `held`
-   * and every returned view have been released. Releasing any other view, or one of these twice, does nothing.
+   * and every returned view have been released. Until then, releasing any other view, or one of these twice, does nothing.
    */
   share(held: Uint8Array, part = held): Uint8Array {
     const loan = this.#loans.get(held.buffer);
@@ -114,6 +117,11 @@ export class Slabs {
     if (loan.holders === 0 || (this.#holders.delete(view) && --loan.holders === 0)) this.#return(buffer);
   }
 
+  /** Releases the batches of one read. Those from the disk share one holder, and each from the tail cache has its own. */
+  releaseAll(batches: readonly Uint8Array[]): void {
+    for (const batch of batches) this.release(batch);
+  }
+
   /** Leaves the slabs that only a past load has needed to the garbage collector. Call it every few seconds. */
   shrinkIfIdle(): void {
     while (this.#acquiredBytes < FREE_BYTES.idle && this.#freeBytes > FREE_BYTES.idle) this.#take(0);
@@ -123,6 +131,7 @@ export class Slabs {
   #return(slab: ArrayBufferLike): void {
     this.#loans.delete(slab);
     if (this.#poisonsReleased) new Uint8Array(slab).fill(POISON_BYTE);
+    if (slab.byteLength > this.#freeBytesMax) return;
     this.#free.push(slab);
     this.#freeBytes += slab.byteLength;
     while (this.#freeBytes > this.#freeBytesMax || this.#free.length > FREE_SLABS_MAX) this.#take(0);

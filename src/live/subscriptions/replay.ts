@@ -190,8 +190,7 @@ export class Replay {
       return attempts >= CORRUPT_READS_MAX && this.#fail(feed, waiting, from, fetched, 'CORRUPT_MESSAGE');
     }
     const served = sharing(first, waiting, ({ position }) => chunk.covers(position));
-    const last = fetched.records.at(-1);
-    const release = () => last && this.#host.slabs.release(last);
+    const release = () => this.#host.slabs.releaseAll(fetched.records);
     for (const cursor of served) {
       const { group, owner } = cursor.subscription;
       const { copiedBytes } = chunk;

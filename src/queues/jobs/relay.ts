@@ -32,6 +32,7 @@ import { isWritable, type OutgoingRecord, packBatch, type RecordContent } from '
 import { END } from '../trees/keys.ts';
 import { StoreClosedError } from '../trees/page-file.ts';
 import { whyForbidden } from './command-checks.ts';
+import { pooledBytes } from './job-format.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { TicketWrites } from './ticket-writes.ts';
 import type { Failure, Ticket, TicketPlace } from './tracked-job.ts';
@@ -486,7 +487,7 @@ export class Relay {
     const { token, children, state } = job;
     const headers = [...own];
     const put = (name: string, text: string | number) =>
-      headers.push({ key: name, value: textBytes(`${text}`) });
+      headers.push({ key: name, value: pooledBytes(`${text}`) });
     put(JOB_ID_HEADER, job.id);
     put(
       TRACKING_HEADER,

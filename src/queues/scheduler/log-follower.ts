@@ -77,6 +77,6 @@ export class LogFollower {
       // Compressed batches can expand enormously, so let other requests run between them.
       if (compression !== COMPRESSION.none) await nextTurn(timers);
     }
-    for (const run of records) slabs.release(run);
+    slabs.releaseAll(records);
   }
 }

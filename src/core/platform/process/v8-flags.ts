@@ -18,8 +18,8 @@ export function collectLessOften(): void {
 }
 
 /**
- * Lets a node's heap grow by half between full garbage collections, at any load. Record bytes are pooled, so they
- * cause no collections.
+ * Lets a node's heap grow by half between full garbage collections, at any load. Most record bytes are pooled, so
+ * they cause few collections. Twice the growth would cost about 18 MB under a light load.
  *
  * The young generation keeps its initial size during a short start, because most objects of a start survive, which
  * would grow it. The initial size of Node.js 20 is too small for that. Call the result when the start ends: it

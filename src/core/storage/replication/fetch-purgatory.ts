@@ -5,6 +5,7 @@
  */
 
 import type { Clock, Sample, Timer, Timers } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
 import { SharedTimers } from '../../platform/time/shared-timers.ts';
 import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
@@ -25,6 +26,7 @@ export interface FetchPurgatoryOptions {
   readonly timers: Timers;
   readonly limits: ReplicationLimits;
   readonly events: ReplicationEvents;
+  readonly slabs: Slabs | undefined;
   readonly find: (topicId: string, partition: number) => Partition | undefined;
 }
 
@@ -297,7 +299,11 @@ export class FetchPurgatory {
     const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= fetch.minBytes;
     fetch.reserve(isDone ? pass.bytes : 0);
     if (isDone) this.#respond(fetch, pass.wanted, pass.responses);
-    else this.#park(fetch, pass.waited, waitMs);
+    else {
+      // The next pass reads these batches again.
+      for (const { records } of pass.responses) this.#options.slabs?.releaseAll(records);
+      this.#park(fetch, pass.waited, waitMs);
+    }
   }
 
   #readOne(

@@ -132,6 +132,7 @@ export class ReplicaManager {
       timers,
       limits: this.#limits,
       events,
+      slabs: logs.slabs,
       find: (topicId, partition) => this.partition(topicId, partition),
     });
     this.#isrUpdater = new IsrUpdater({ nodeId, brokerEpoch, alterPartition, clock, timers, logger });

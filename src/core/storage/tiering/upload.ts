@@ -183,11 +183,11 @@ export class Upload {
         Math.min(READ_BYTES, targetBytes - bytes),
         endOffset,
       );
-      const last = records.at(-1);
-      if (!last) throw new KafkaError('OFFSET_OUT_OF_RANGE', `the log has no batch at offset ${offset}`);
+      if (records.length === 0)
+        throw new KafkaError('OFFSET_OUT_OF_RANGE', `the log has no batch at offset ${offset}`);
       // The store keeps the bytes until it has sent them, so they must not be in memory that the log reuses.
       const run = copyOf(bytes === 0 ? await startingAt(offset, records) : records);
-      slabs.release(last);
+      slabs.releaseAll(records);
       if (bytes > 0 && bytes + run.length > log.config.segmentBytes) return;
       offset = nextOffset;
       bytes += run.length;

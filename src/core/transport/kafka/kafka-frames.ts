@@ -24,9 +24,9 @@ export class OversizedFrameError extends FrameError {
 registerTwin('OversizedFrameError', OversizedFrameError);
 
 /**
- * Reassembles frames from socket chunks. A frame within one chunk is returned as a view. A frame that spans
- * chunks is copied into one buffer, so tiny chunks add no memory overhead. Allocation is proportional to the
- * bytes received, never to the declared size.
+ * Reassembles frames from socket chunks. A frame within one chunk is returned as a view, unless the chunk is
+ * borrowed. Any other frame is copied into one buffer, so tiny chunks add no memory overhead. Allocation is
+ * proportional to the bytes received, never to the declared size.
  */
 export class FrameReader {
   /** The frame size limit. A change takes effect at the next size prefix. */

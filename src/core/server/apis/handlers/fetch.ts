@@ -154,8 +154,7 @@ function withoutWithheld(
 
 /** Releases the slabs of a fetch's batches, whether they were read from the disk or the tail cache. */
 function release(slabs: Slabs, { responses }: FetchResponse): void {
-  for (const { partitions } of responses)
-    for (const { records } of partitions) for (const batch of records) slabs.release(batch);
+  for (const { partitions } of responses) for (const { records } of partitions) slabs.releaseAll(records);
 }
 
 interface Resolved {

@@ -134,7 +134,7 @@ export class Tail {
     if (first === undefined || first.endOffset > this.writtenOffset) return false;
     this.#batches.shift();
     this.#budget.release(first.costBytes);
-    if (first.held) this.#budget.slabs.release(first.held);
+    if (first.held) this.#budget.releaseSlab(first.held);
     return true;
   }
 
@@ -154,8 +154,8 @@ export class Tail {
 /**
  * Keeps the cache of recent batches only as large as its readers need, to avoid garbage collection pauses.
  * Readers usually fetch a batch within milliseconds, but at a few megabytes per second a full-size cache
- * would hold it through two minor GCs. Only a full GC can free it then, and one runs for every 64 MB of such
- * batches, pausing the node for about 30 ms.
+ * would hold it through two minor GCs. Unless it lies in a slab, only a full GC can free it then, and one
+ * runs for every 64 MB of such batches, pausing the node for about 30 ms.
  */
 export class TailBudget {
   readonly slabs: Slabs;
@@ -223,6 +223,12 @@ export class TailBudget {
   release(costBytes: number): void {
     this.#bytes -= costBytes;
     assert(this.#bytes >= 0, 'a cached batch is released only once');
+  }
+
+  releaseSlab(held: Uint8Array): void {
+    // Another message may reuse the slab, and must be charged for it.
+    if (held.buffer === this.#newestBuffer) this.#newestBuffer = undefined;
+    this.slabs.release(held);
   }
 
   /** Evicts the oldest written batches until the cache is within its target size. */
