@@ -5,7 +5,9 @@
  *
  * make bench ONLY=many-queues QUEUES=1000 INSTANCES=20
  */
+import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { Odradek } from '../../src/client/node.ts';
 import { clusterOf, countRequests, cpuSeconds, memoryBytes } from './node-costs.ts';
 import { numberSetting } from './settings.ts';
@@ -14,11 +16,10 @@ const queueCount = numberSetting('QUEUES', 1_000);
 const instanceCount = numberSetting('INSTANCES', 20);
 const STEPS = 5;
 const QUEUES_AT_ONCE = 10;
-const RESTART_MS_MAX = 300_000;
 const IDLE_SECONDS = 30;
 
 process.env.ODRADEK_EDITION = '2027';
-const { cluster } = await clusterOf('.', 1);
+const { cluster, dir } = await clusterOf('.', 1);
 const nodePid = () => cluster.node(1).pid as number;
 const memory = (field: 'VmRSS' | 'VmHWM') => [nodePid(), process.pid].map((pid) => memoryBytes(pid, field));
 const connect = () => new Odradek({ edition: 2027, bootstrap: cluster.nodes.map(({ url }) => url) });
@@ -115,11 +116,11 @@ console.log(`Peak memory: node ${nodeMb} MB, clients ${clientsMb} MB. Errors of 
 // Workers are expected to report an outage that lasts longer than a failover.
 const hasFailed = errors > 0;
 
-const killedAtMs = performance.now();
-await cluster.node(1).end('kill');
-await cluster.node(1).spawn();
-await cluster.node(1).untilReady(Date.now() + RESTART_MS_MAX);
-console.log(`The node has restarted in ${Math.round(performance.now() - killedAtMs)} ms`);
+// The reconnecting workers saturate this process, so its own probes would time out although the node is ready.
+const RESTART =
+  'date +%s%3N && bin/cluster kill 1 --dir "$0" && bin/cluster start 1 --dir "$0" && date +%s%3N';
+const lines = (await promisify(execFile)('sh', ['-c', RESTART, dir])).stdout.trim().split('\n');
+console.log(`The node has restarted in ${Number(lines.at(-1)) - Number(lines[0])} ms`);
 await measure('A job for every worker after the restart', queueCount * instanceCount, runJobs);
 console.log(`Errors of workers: ${errors}`);
 await cluster.down();

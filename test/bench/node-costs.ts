@@ -12,7 +12,7 @@ export const COST_TITLES: readonly string[] = ['CPU, ms', 'Wake-ups', 'Read and 
 export async function clusterOf(
   checkout: string,
   nodes: number,
-): Promise<{ cluster: LocalCluster; pids: number[] }> {
+): Promise<{ cluster: LocalCluster; dir: string; pids: number[] }> {
   const { cluster, dir } = await temporaryCluster([], nodes);
   // The nodes are stopped by an exit handler, which a signal would skip.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
@@ -23,7 +23,7 @@ export async function clusterOf(
     '--dir',
     dir,
   ]);
-  return { cluster, pids: cluster.nodes.flatMap(({ pid }) => pid ?? []) };
+  return { cluster, dir, pids: cluster.nodes.flatMap(({ pid }) => pid ?? []) };
 }
 
 /** Returns what all threads of the processes cost while `work` runs, in the order of `COST_TITLES`. */

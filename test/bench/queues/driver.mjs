@@ -69,7 +69,7 @@ const WORKLOADS = {
   /** Returns the number of jobs and the time until the last one was completed. `option` names their id option. */
   async application(addingMs, callers, option) {
     const { add, completed, close } = await serve(`${option}-${callers}`, callers);
-    const addOne = (n) => add(valueOf(n), option === 'none' ? undefined : { [option]: `job-${ids++}` });
+    const addOne = (n) => add(valueOf(n), option === 'none' ? undefined : { [option]: randomUUID() });
     // The first job waits for topics and connections.
     await addOne(0);
     await completed(1);
