@@ -13,7 +13,7 @@ test('a fetch that waits for more bytes releases the batches that it has read', 
   await wait(1_000);
   for (const value of VALUES) await send(value);
   await wait(2_000);
-  expect(received.map((value) => Buffer.from(value).toString())).toEqual(VALUES);
+  expect(received.map((value) => Buffer.from(value as Uint8Array).toString())).toEqual(VALUES);
   expect(returnedShare()).toBeGreaterThan(0.5);
 });
 
@@ -29,9 +29,9 @@ test('the tail cache counts a slab again when another message reuses it', () => 
   const slabs = new Slabs();
   const budget = new TailBudget(4 * MIB, slabs);
   const [unwritten, busy] = [new Tail(budget), new Tail(budget)];
-  const append = (tail, baseOffset, size) => {
+  const append = (tail: Tail, baseOffset: number, size: number) => {
     const bytes = slabs.lendToMessage(slabs.acquire(size));
-    tail.push({ baseOffset, endOffset: baseOffset + 1, bytes, segment: undefined, position: 0 });
+    tail.push({ baseOffset, endOffset: baseOffset + 1, bytes, segment: undefined as never, position: 0 });
     slabs.releaseMessage(bytes);
   };
   append(unwritten, 0, 128);

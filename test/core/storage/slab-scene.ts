@@ -13,12 +13,12 @@ export async function slabScene() {
   const lend = vi.spyOn(Slabs.prototype, 'lendToMessage');
   onTestFinished(() => lend.mockRestore());
   const producer = client.producer({ compression: 'none' });
-  const send = (value) => simulation.run(producer.send({ topic: 'a', value }));
+  const send = (value: string) => simulation.run(producer.send({ topic: 'a', value }));
   /** At best about 0.7, because the simulator splits a quarter of the messages, which are then copied. */
   const returnedShare = () => {
     const { calls, contexts } = lend.mock;
     const large = calls.flatMap(([bytes], at) =>
-      bytes.length > 30_000 ? { bytes, slabs: contexts[at] } : [],
+      bytes.length > 30_000 ? { bytes, slabs: contexts[at] as Slabs } : [],
     );
     // The client has slabs too, but the node receives the first large message.
     const produced = large.filter(({ slabs }) => slabs === large[0].slabs);

@@ -193,6 +193,78 @@ describe('RpcClient and RpcServer', () => {
     await world.settle(Promise.all(results));
   });
 
+  describe('with many clients', () => {
+    const MIB = 2 ** 20;
+    const limits = { connectionBuffersBytesMax: 64 * MIB };
+    const sendFromNewClient = (world: SimWorld, requests: number, bytes = 10) => {
+      const connection = dialRaw(world, () => {});
+      for (let id = 1; id <= requests; id++)
+        connection.send(encodeRequest(Produce, 0, id, null, produceRequest(id, bytes)));
+      return connection;
+    };
+
+    test('the responses that are being read fit into the buffers of the node together', async () => {
+      const granted: number[] = [];
+      const { waiting, handler } = gate();
+      const reserving: ProduceHandler = (request, context) => {
+        granted.push(context.reserveResponse(16 * MIB));
+        return handler(request, context);
+      };
+      const { world } = await setup(reserving, { limits });
+      for (let client = 0; client < 200; client++) sendFromNewClient(world, 1);
+      await world.run(1000);
+      expect(granted).toHaveLength(200);
+      expect(granted.reduce((sum, bytes) => sum + bytes)).toBeLessThan(64 * MIB);
+      expect(Math.min(...granted)).toBe(64 * 1024);
+
+      for (const settle of waiting.splice(0)) settle();
+      sendFromNewClient(world, 1);
+      await world.run(2000);
+      expect(granted.at(-1)).toBe(8 * MIB);
+    });
+
+    test.each(['read', 'closed'])('unread responses reduce the next ones until they are %s', async (end) => {
+      const granted: number[] = [];
+      const handler: ProduceHandler = (request, context) => {
+        granted.push(context.reserveResponse(16 * MIB));
+        const response = produceResponse(request);
+        return { ...response, responses: Array(3000).fill(response.responses[0]) };
+      };
+      const { world } = await setup(handler, { limits });
+      world.network.conditions.windowBytes = 0;
+      const connections = [1, 2, 3, 4].map(() => dialRaw(world, () => {}));
+      await world.run(100);
+      for (const connection of connections) {
+        connection.setReading(false);
+        connection.send(encodeRequest(Produce, 0, 1, null, produceRequest(1)));
+      }
+      await world.run(1000);
+      expect(granted).toEqual([1, 2, 3, 4].map((count) => Math.floor((8 * MIB) / count)));
+
+      for (const connection of connections)
+        if (end === 'read') connection.setReading(true);
+        else connection.close('done');
+      await world.run(60_000);
+      sendFromNewClient(world, 1);
+      await world.run(61_000);
+      expect(granted.slice(4)).toEqual([8 * MIB]);
+    });
+
+    test('once waiting writes fill half of the buffers, each connection runs one at a time', async () => {
+      const { waiting, started, handler } = gate();
+      const { world } = await setup(handler, { limits: { connectionBuffersBytesMax: 2 * MIB } });
+      for (let client = 0; client < 20; client++) sendFromNewClient(world, 5, 100_000);
+      await world.run(1000);
+      expect(started.filter((id) => id === 1)).toHaveLength(20);
+      expect(started.length).toBeLessThanOrEqual(20 + 11);
+      for (let round = 2; round <= 6; round++) {
+        for (const settle of waiting.splice(0)) settle();
+        await world.run(1000 * round);
+      }
+      expect(started).toHaveLength(100);
+    });
+  });
+
   test('a reservation can be released, and is capped at the free space', async () => {
     const granted: number[][] = [];
     const handler: ProduceHandler = (request, { reserveResponse }) => {

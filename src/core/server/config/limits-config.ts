@@ -232,7 +232,7 @@ export const limits = z.strictObject({
   connectionBuffersBytesMax: bytes(1024 * 1024)
     .default(256 * 1024 * 1024)
     .describe(
-      'The maximum memory that all connections together may use for unsent responses and partly received requests. When it is exceeded, the connection that uses the most is closed.',
+      'The maximum memory that all connections together may use for unsent responses and partly received requests. Fetch responses get smaller, and producers are slowed down, before it is reached. When it is exceeded, the connection that uses the most is closed.',
     ),
   producerStatesMax: count(1000, 100_000_000)
     .default(DEFAULT_LOG_LIMITS.producerStatesMax)

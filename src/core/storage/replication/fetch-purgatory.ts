@@ -296,7 +296,9 @@ export class FetchPurgatory {
       }
       addResponse(pass, wanted, result);
     }
-    const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= fetch.minBytes;
+    // A response that may be smaller than requested could never reach `minBytes`. Whole batches rarely fill it exactly.
+    const reachableBytes = pass.bytesMax < fetch.bytesMax ? Math.ceil(pass.bytesMax / 2) : fetch.minBytes;
+    const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= Math.min(fetch.minBytes, reachableBytes);
     fetch.reserve(isDone ? pass.bytes : 0);
     if (isDone) this.#respond(fetch, pass.wanted, pass.responses);
     else {

@@ -37,7 +37,7 @@ export interface LedPartition {
 
 /** The resources that the uploads of a node share. */
 export interface UploadResources {
-  readonly slabs: Pick<Slabs, 'release'>;
+  readonly slabs: Pick<Slabs, 'releaseAll'>;
   /** Waits until the node's upload quota allows these bytes. */
   throttle(bytes: number): Promise<void>;
 }

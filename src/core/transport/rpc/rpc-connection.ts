@@ -23,6 +23,7 @@ import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 import { negotiatedVersion } from '../../protocol/protocol-version.ts';
 import { BlamelessError } from '../../security/end-user-limiter.ts';
 import { ANONYMOUS, NODE, type Principal } from '../../security/principal.ts';
+import { type ClientLoad, LARGE_BYTES } from '../limits/client-load.ts';
 import type { Slot } from '../limits/connection-gate.ts';
 import type { ConnectionLimit } from '../limits/connection-limiter.ts';
 import type { EndUserGuard } from '../limits/end-user-guard.ts';
@@ -93,6 +94,7 @@ export interface RpcConnectionOptions {
   readonly metrics: RpcMetrics;
   readonly logger: Logger;
   readonly scheduler: FairScheduler;
+  readonly load: ClientLoad;
   /**
    * Called after a ProxyConnection request. Serves all later messages as coming from the proxied client, and
    * returns the handlers for them.
@@ -128,11 +130,12 @@ interface Exchange {
   /** The time at which the handler finished, in seconds from `Meter.now`. */
   handledAt: number;
   reservedBytes: number;
+  isComplete: boolean;
   onSent: (() => void) | undefined;
 }
 
 /** What sending a response requires. A response that waits for its turn must not keep its request in memory. */
-type Finished = Pick<Exchange, 'metrics' | 'handledAt' | 'onSent'>;
+type Finished = Pick<Exchange, 'metrics' | 'handledAt' | 'onSent' | 'isPeer'>;
 
 /** A place in the order of responses. */
 interface Turn {
@@ -179,6 +182,9 @@ export class RpcConnection implements Caller, PushChannel {
   #inFlightRequests = 0;
   #inFlightProduces = 0;
   #inFlightBytes = 0;
+  /** This connection's parts of the node's `ClientLoad`. Its reservations are counted with each request. */
+  #writeBytes = 0;
+  #unsentLargeResponses = 0;
   #reading = true;
   namesSoftware = false;
   #isDeclaredClient = false;
@@ -363,6 +369,7 @@ export class RpcConnection implements Caller, PushChannel {
         startedAt: receivedAt,
         handledAt: receivedAt,
         reservedBytes: 0,
+        isComplete: false,
         onSent: undefined,
       };
       this.#waiting.push(exchange);
@@ -409,7 +416,7 @@ export class RpcConnection implements Caller, PushChannel {
   #start(exchange: Exchange): void {
     const { request, bytes, guard } = exchange;
     this.#inFlightRequests += 1;
-    if (request.apiKey === Produce.key) this.#inFlightProduces += 1;
+    if (request.apiKey === Produce.key) this.#countProduce(exchange, 1);
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
     if (this.#options.wire.isOrdered) {
@@ -443,7 +450,7 @@ export class RpcConnection implements Caller, PushChannel {
 
   #complete(exchange: Exchange, outcome: Outcome): void {
     this.#inFlightRequests -= 1;
-    if (exchange.request.apiKey === Produce.key) this.#inFlightProduces -= 1;
+    if (exchange.request.apiKey === Produce.key) this.#countProduce(exchange, -1);
     if (outcome === 'nothing') this.oneWayRequests += 1;
     this.#inFlightBytes -= exchange.bytes;
     retain(exchange, -exchange.retainedBytes);
@@ -451,21 +458,38 @@ export class RpcConnection implements Caller, PushChannel {
     else this.#finish(exchange, outcome);
     // Release the send buffer space that the handler reserved. The response is now included in
     // `bufferedBytes`, and would otherwise be counted twice.
-    this.#reservedBytes -= exchange.reservedBytes;
-    exchange.reservedBytes = 0;
+    this.#setReserved(exchange, 0);
+    exchange.isComplete = true;
     if (this.#successor) this.#ended();
   }
 
+  #countProduce({ isPeer, bytes }: Exchange, sign: 1 | -1): void {
+    this.#inFlightProduces += sign;
+    if (isPeer) return;
+    this.#writeBytes += sign * bytes;
+    this.#options.load.writeBytes += sign * bytes;
+  }
+
   #reserve(exchange: Exchange, bytesMax: number): number {
-    const others = this.#reservedBytes - exchange.reservedBytes;
-    const free = this.#options.limits.bufferedBytesMax - this.bufferedBytes - others;
-    exchange.reservedBytes = Math.max(0, Math.min(bytesMax, free));
-    this.#reservedBytes = others + exchange.reservedBytes;
+    const { limits, load } = this.#options;
+    // Nothing would release a later reservation.
+    if (exchange.isComplete) return 0;
+    this.#setReserved(exchange, 0);
+    const free = limits.bufferedBytesMax - this.bufferedBytes - this.#reservedBytes;
+    const share = exchange.isPeer ? free : load.responseBytesMax;
+    this.#setReserved(exchange, Math.max(0, Math.min(bytesMax, free, share)));
     return exchange.reservedBytes;
   }
 
-  #finishInOrder(turn: Turn, { metrics, handledAt, onSent }: Finished, outcome: Outcome): void {
-    turn.ready = { metrics, handledAt, onSent, outcome };
+  #setReserved(exchange: Exchange, bytes: number): void {
+    const { reservedBytes: before, isPeer } = exchange;
+    if (!isPeer) this.#options.load.responses += Number(bytes >= LARGE_BYTES) - Number(before >= LARGE_BYTES);
+    this.#reservedBytes += bytes - before;
+    exchange.reservedBytes = bytes;
+  }
+
+  #finishInOrder(turn: Turn, { metrics, handledAt, onSent, isPeer }: Finished, outcome: Outcome): void {
+    turn.ready = { metrics, handledAt, onSent, isPeer, outcome };
     this.#unsentBytes += bytesOf(outcome);
     for (let first = this.#unsent[0]?.ready; first !== undefined; first = this.#unsent[0]?.ready) {
       this.#unsent.shift();
@@ -474,13 +498,28 @@ export class RpcConnection implements Caller, PushChannel {
     }
   }
 
-  #finish({ metrics: apiMetrics, handledAt, onSent }: Finished, outcome: Outcome): void {
+  #finish({ metrics: apiMetrics, handledAt, onSent: release, isPeer }: Finished, outcome: Outcome): void {
     if (outcome === 'close' && !this.#isEnded) this.close('a request failed and has no error response');
     if (this.#closed || typeof outcome === 'string') return;
+    const bytes = bytesOf(outcome);
+    const onSent = isPeer || bytes < LARGE_BYTES ? release : this.#countUntilSent(release);
     this.#connection.send(outcome, onSent, !this.isClient);
     const { metrics } = this.#options;
-    metrics.bytesSent.add(bytesOf(outcome));
+    metrics.bytesSent.add(bytes);
     apiMetrics?.sendSeconds.observe(metrics.meter.now() - handledAt);
+  }
+
+  #countUntilSent(onSent: (() => void) | undefined): () => void {
+    this.#countUnsent(1);
+    return () => {
+      if (!this.#isEnded) this.#countUnsent(-1);
+      onSent?.();
+    };
+  }
+
+  #countUnsent(responses: number): void {
+    this.#unsentLargeResponses += responses;
+    this.#options.load.responses += responses;
   }
 
   #belowLimits(): boolean {
@@ -488,7 +527,8 @@ export class RpcConnection implements Caller, PushChannel {
     return (
       this.#inFlightRequests < inFlightRequestsMax &&
       this.#inFlightBytes < inFlightBytesMax &&
-      this.bufferedBytes + this.#reservedBytes < bufferedBytesMax
+      this.bufferedBytes + this.#reservedBytes < bufferedBytesMax &&
+      !this.#options.load.mustWait(this.#writeBytes)
     );
   }
 
@@ -619,6 +659,7 @@ export class RpcConnection implements Caller, PushChannel {
     this.#onDrained?.();
     this.#waiting.length = 0;
     this.#unsent.length = 0;
+    this.#countUnsent(-this.#unsentLargeResponses);
     this.#guard?.end();
     this.#options.onClose();
     for (const fn of this.#closeListeners.splice(0)) fn();

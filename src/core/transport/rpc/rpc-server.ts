@@ -25,6 +25,7 @@ import {
 } from '../../protocol/messages/api-versions.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import type { Principal } from '../../security/principal.ts';
+import { ClientLoad } from '../limits/client-load.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from '../limits/connection-gate.ts';
 import {
   addressOf,
@@ -65,7 +66,7 @@ export interface RpcServerOptions {
   readonly catalogueVersion?: number;
   /** The Kafka feature levels returned in ApiVersions. */
   readonly features?: Partial<ApiVersionsResponse>;
-  readonly limits?: Partial<RpcLimits & ConnectionLimits>;
+  readonly limits?: Partial<RpcLimits & ConnectionLimits & { readonly connectionBuffersBytesMax: number }>;
   /**
    * Returns the current connection limits for a client address. They can change at run time, and override
    * `limits`.
@@ -155,6 +156,7 @@ const REJECTIONS: Partial<Record<ConnectionLimit, string>> = {
 const LIMITS = {
   ...MESSAGE_LIMITS,
   requestBytesMax: 100 * 2 ** 20,
+  connectionBuffersBytesMax: 256 * 2 ** 20,
   connectionsMax: 10_000,
   connectionsPerAddressMax: 1_000_000,
   connectionRateMax: 1_000_000,
@@ -183,6 +185,7 @@ export class RpcServer {
   readonly #listeners: Listener[] = [];
   readonly #names = new Set<string>();
   readonly #scheduler: FairScheduler;
+  readonly #load: ClientLoad;
   readonly #callerLogger: Logger;
   readonly #limiter = new ConnectionLimiter();
   readonly #endUsers: EndUserPool | undefined;
@@ -195,6 +198,7 @@ export class RpcServer {
     this.#limits = { ...LIMITS, ...options.limits };
     this.#callerLogger = boundedLogger(options.logger, options.clock);
     this.#scheduler = new FairScheduler(options.timers);
+    this.#load = new ClientLoad(this.#limits.connectionBuffersBytesMax);
     const { catalogueVersion = PROTOCOL_VERSION, endUsers: rules, clock, timers } = options;
     const connectionsMax = () => this.#connectionLimits('').connectionsMax;
     this.#endUsers = rules && new EndUserPool({ rules, clock, timers, connectionsMax });
@@ -355,6 +359,7 @@ export class RpcServer {
       metrics,
       logger: this.#callerLogger,
       scheduler: this.#scheduler,
+      load: this.#load,
       takeOver: (original) => {
         const ofClient = { ...listenerState, name: original.listener, peers: undefined };
         const isNetworkTrusted = this.#options.trustedProxies !== undefined;
