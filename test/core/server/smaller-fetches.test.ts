@@ -1,29 +1,43 @@
-import { expect, test } from 'vitest';
+/** With this buffer limit, a response has at most 128 KiB, as it has among 256 others with the default. */
+
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { LogReader } from '../../../src/core/storage/log/reading/log-reader.ts';
 import { simulated } from '../client/support/simulated.ts';
 
-const MIB = 2 ** 20;
-const limits = { connectionBuffersBytesMax: 8 * MIB };
-
-async function filled() {
-  const simulation = await simulated(1, 1, { limits });
-  const { client } = simulation.program('producer');
-  await simulation.run(client.admin().createTopic({ name: 'a', partitions: 2, replicationFactor: 1 }));
+async function consume(sizes: readonly number[], options: object) {
+  const limits = { connectionBuffersBytesMax: 2 ** 20, tailCacheBytesMax: 0 };
+  const { program, run, follow, wait } = await simulated(1, 1, { limits });
+  const { client } = program('app');
+  await run(client.admin().createTopic({ name: 'a', partitions: 1, replicationFactor: 1 }));
   const producer = client.producer({ compression: 'none' });
-  for (let n = 0; n < 60; n++)
-    await simulation.run(producer.send({ topic: 'a', partition: n % 2, value: new Uint8Array(30_000) }));
-  return simulation;
-}
-
-test('a consumer that waits for more bytes than it may get does not wait in vain', async () => {
-  const { program, follow, wait } = await filled();
-  const { client } = program('consumer');
-  const consumer = client.consumer({
-    autoOffsetReset: 'earliest',
-    fetchBytesMin: 1.5 * MIB,
-    fetchWaitMs: 20_000,
-  });
-  consumer.assign([0, 1].map((partition) => ({ topic: 'a', partition })));
+  for (const size of sizes) await run(producer.send({ topic: 'a', value: new Uint8Array(size) }));
+  const consumer = client.consumer({ autoOffsetReset: 'earliest', ...options });
+  consumer.assign([{ topic: 'a', partition: 0 }]);
   const received = follow(consumer);
   await wait(2_000);
-  expect(received.length).toBeGreaterThanOrEqual(30);
+  return received.length;
+}
+
+const WAITING = { fetchBytesMin: 200_000, fetchWaitMs: 20_000 };
+
+test.each([
+  ['equal', Array<number>(40).fill(30_000), 36],
+  ['small and large', Array.from({ length: 40 }, (_, n) => (n % 2 ? 125_000 : 10_000)), 39],
+])('a fetch does not wait for more bytes while %s batches do not fit', async (_, sizes, beforeLastFetch) => {
+  expect(await consume(sizes, WAITING)).toBe(beforeLastFetch);
+});
+
+test('a fetch still waits for its minimum if all records fit', async () => {
+  expect(await consume([30_000, 30_000], WAITING)).toBe(0);
+});
+
+test('a small fetch reads little more from the disk than it returns', async () => {
+  const read = vi.spyOn(LogReader.prototype, 'read');
+  onTestFinished(() => read.mockRestore());
+  expect(await consume(Array(100).fill(16_000), {})).toBe(100);
+  const slabBytes = read.mock.settledResults.flatMap(
+    ({ value }) => value.records[0]?.buffer.byteLength ?? [],
+  );
+  expect(slabBytes.length).toBeGreaterThan(10);
+  expect(Math.max(...slabBytes)).toBeLessThan(200_000);
 });

@@ -263,6 +263,25 @@ describe('RpcClient and RpcServer', () => {
       }
       expect(started).toHaveLength(100);
     });
+
+    test('a connection with a stalled write serves other requests, and writes again once there is room', async () => {
+      const { waiting, started, handler } = gate();
+      const { world, client, produce } = await setup(handler, {
+        limits: { connectionBuffersBytesMax: 2 * MIB },
+        routes: [route(ListGroups, () => ({ throttleTimeMs: 0, errorCode: 0, groups: [] }))],
+      });
+      for (let other = 0; other < 2; other++) sendFromNewClient(world, 1, 600_000);
+      await world.run(1000);
+      void produce(7, 100_000).catch(() => {});
+      await world.run(2000);
+      await world.settle(client.call(ListGroups, listGroups), 1000);
+      void produce(8).catch(() => {});
+      await world.run(4000);
+      expect(started).toEqual([1, 1, 7]);
+      waiting.shift()?.();
+      await world.run(5000);
+      expect(started).toEqual([1, 1, 7, 8]);
+    });
   });
 
   test('a reservation can be released, and is capped at the free space', async () => {

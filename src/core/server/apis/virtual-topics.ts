@@ -55,11 +55,14 @@ export async function fetchWithVirtualTopics(
     const { responses, bytes } = readVirtual(context, virtual, bytesMax);
     const leftMs = hasResult(responses) ? 0 : Math.max(0, deadlineMs - clock.monotonicMs());
     const maxWaitMs = Math.min(leftMs, POLL_INTERVAL_MS);
+    const startMs = clock.monotonicMs();
     const fetched = await replicas.fetch(
       { ...request, topics: others, maxWaitMs },
       (more) => reserve(bytes + more) - bytes,
     );
-    if (leftMs === 0 || hasResult(fetched.responses))
+    // The replicas do not wait for a client over its quota, or when too many fetches do. Polling would then block the node.
+    const hasWaited = clock.monotonicMs() - startMs >= maxWaitMs / 2;
+    if (leftMs === 0 || !hasWaited || hasResult(fetched.responses))
       return { ...fetched, responses: [...fetched.responses, ...responses] };
   }
 }

@@ -9,6 +9,7 @@ import type { Slabs } from '../../platform/slabs.ts';
 import { SharedTimers } from '../../platform/time/shared-timers.ts';
 import { ERROR_CODE } from '../../protocol/errors/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
+import { lastOffsetOf, readBatchHeader } from '../../protocol/records/record-batch.ts';
 import { FollowerSession, knownHighWatermark, NEW_SESSION, sessionIdAfter } from './follower-session.ts';
 import { REPLICATION_METRICS } from './metrics.ts';
 import type { Partition } from './partition.ts';
@@ -296,9 +297,7 @@ export class FetchPurgatory {
       }
       addResponse(pass, wanted, result);
     }
-    // A response that may be smaller than requested could never reach `minBytes`. Whole batches rarely fill it exactly.
-    const reachableBytes = pass.bytesMax < fetch.bytesMax ? Math.ceil(pass.bytesMax / 2) : fetch.minBytes;
-    const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= Math.min(fetch.minBytes, reachableBytes);
+    const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= fetch.minBytes || isFull(fetch, pass);
     fetch.reserve(isDone ? pass.bytes : 0);
     if (isDone) this.#respond(fetch, pass.wanted, pass.responses);
     else {
@@ -402,6 +401,20 @@ function addResponse(pass: Pass, { entry }: RequestedPartition, result: FetchedP
   if (result.errorCode !== 0 || result.highWatermark > knownHighWatermark(entry)) pass.isFinal = true;
   pass.bytes += result.producerSnapshot?.byteLength ?? 0;
   for (const run of result.records) pass.bytes += run.byteLength;
+}
+
+/** True if the size of the response has left out readable records, so that waiting for `minBytes` cannot help. */
+function isFull({ reader }: Fetch, { wanted, responses, bytes, bytesMax }: Pass): boolean {
+  if (bytes === 0) return false;
+  let leftBytes = bytesMax;
+  return responses.some(({ records, highWatermark, lastStableOffset }, index) => {
+    const { fetchOffset, partitionMaxBytes } = (wanted[index] as RequestedPartition).entry;
+    const isLimited = leftBytes < partitionMaxBytes;
+    for (const { length } of records) leftBytes -= length;
+    const last = records.at(-1);
+    const nextOffset = last ? lastOffsetOf(readBatchHeader(last)) + 1 : fetchOffset;
+    return isLimited && nextOffset < (reader === 'read_committed' ? lastStableOffset : highWatermark);
+  });
 }
 
 /** Groups partition responses by topic, preserving the order of a consumer's request. */

@@ -386,6 +386,8 @@ export class RpcConnection implements Caller, PushChannel {
     while (this.#waiting.length > 0 && !this.isAborted && this.#belowLimits()) {
       const next = this.#waiting[0] as Exchange;
       if (!this.#mayStart(next.request)) break;
+      if (next.request.apiKey === Produce.key && !this.#options.load.admitWrite(this.#writeBytes, this.#pump))
+        break;
       const admission = next.guard?.admit() ?? 'free';
       if (admission === 'wait') break;
       next.isPeer = this.#isPeer(next.request);
@@ -437,15 +439,15 @@ export class RpcConnection implements Caller, PushChannel {
 
   #completeLater(exchange: Exchange, pending: Promise<unknown>): void {
     pending.then(
-      (response) => {
-        this.#complete(exchange, this.#responded(exchange, response));
-        this.#pump();
-      },
-      (error) => {
-        this.#complete(exchange, this.#failed(exchange, error));
-        this.#pump();
-      },
+      (response) => this.#completeAndPump(exchange, this.#responded(exchange, response)),
+      (error) => this.#completeAndPump(exchange, this.#failed(exchange, error)),
     );
+  }
+
+  #completeAndPump(exchange: Exchange, outcome: Outcome): void {
+    this.#complete(exchange, outcome);
+    this.#options.load.resume();
+    this.#pump();
   }
 
   #complete(exchange: Exchange, outcome: Outcome): void {
@@ -527,8 +529,7 @@ export class RpcConnection implements Caller, PushChannel {
     return (
       this.#inFlightRequests < inFlightRequestsMax &&
       this.#inFlightBytes < inFlightBytesMax &&
-      this.bufferedBytes + this.#reservedBytes < bufferedBytesMax &&
-      !this.#options.load.mustWait(this.#writeBytes)
+      this.bufferedBytes + this.#reservedBytes < bufferedBytesMax
     );
   }
 
@@ -660,6 +661,7 @@ export class RpcConnection implements Caller, PushChannel {
     this.#waiting.length = 0;
     this.#unsent.length = 0;
     this.#countUnsent(-this.#unsentLargeResponses);
+    this.#options.load.withdraw(this.#pump);
     this.#guard?.end();
     this.#options.onClose();
     for (const fn of this.#closeListeners.splice(0)) fn();

@@ -307,8 +307,11 @@ export class LogReader {
   ): Promise<FetchedRecords> {
     let from = index.floor(offset);
     const { coldReadBytes } = this.#context.limits;
-    // A limit of one byte requests a single batch. Every byte that is read is also checksummed, so read less.
-    let chunkBytes = bytesMax === 1 ? Math.ceil(coldReadBytes / 8) : Math.max(bytesMax, coldReadBytes);
+    // Every byte that is read is checksummed, and stays in memory with the response, so a small read takes only a
+    // margin for the batches between the index entry and `offset`. A limit of one byte requests a single batch.
+    const marginBytes = Math.ceil(coldReadBytes / 8);
+    let chunkBytes =
+      bytesMax === 1 ? marginBytes : Math.max(bytesMax, Math.min(bytesMax + marginBytes, coldReadBytes));
     for (;;) {
       // Cap the read at the end of the segment, so that a 50 MB fetch of a small segment does not allocate 50
       // MB.
