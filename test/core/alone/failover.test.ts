@@ -61,7 +61,9 @@ test('nodes and a client of the core alone keep every record once when the leade
   const client = createCoreClient({ bootstrap });
   onTestFinished(() => client.close());
   const admin = client.admin({ timeoutMs: 60_000 });
-  await expect.poll(async () => (await admin.describeCluster()).brokers).toHaveLength(3);
+  await expect
+    .poll(async () => (await admin.describeCluster({ includeFenced: false })).brokers)
+    .toHaveLength(3);
   await admin.createTopic({ name: 'flights', partitions: 1, replicationFactor: 3 });
   const leader = async () => (await admin.describeTopics(['flights']))[0]?.partitions[0]?.leader;
 
