@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
 # Bundles a TypeScript program that is not part of the package. The output is dist/$(1).js, or $(2) if given.
-bundle = npx --no-install esbuild $(1).ts --bundle --platform=node --target=node20 --format=esm --packages=external \
+bundle = npx --no-install esbuild $(1).ts --bundle --platform=node --target=node26 --format=esm --packages=external \
 	--log-level=warning --sourcemap=inline --outfile=$(or $(2),dist/$(1).js)
 # Bundles a program as above, and runs it with the Node.js flags $(3).
 run = $(call bundle,$(1),$(2)) && node $(3) $(or $(2),dist/$(1).js)

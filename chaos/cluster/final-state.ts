@@ -69,7 +69,7 @@ async function readLog(
   const { recorder } = workloads;
   const { logStartOffset: startOffset, highWatermark } = log;
   const found: TextRecord[] = [];
-  for (let offset = startOffset; offset < highWatermark; ) {
+  for (let offset = startOffset; offset < highWatermark;) {
     const read = await readAt(log, offset, highWatermark);
     if (!read) return readLog(workloads, node, at, log, hanging);
     const { records, nextOffset } = read;

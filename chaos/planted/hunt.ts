@@ -38,7 +38,7 @@ export async function hunt(bug: PlantedBug, search: Search, simulator: Simulator
   if (knownSeed === search.first) ranges[1][0] += 1;
   const others: string[] = [];
   for (const [first, last] of ranges) {
-    for (let next = first; next <= last; ) {
+    for (let next = first; next <= last;) {
       const failure = await simulator.withBug(next, last);
       if (failure === undefined) break;
       const { seed, message } = failure;

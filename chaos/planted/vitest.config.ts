@@ -15,8 +15,8 @@ const planter: Plugin = {
   name: 'plant',
   enforce: 'pre',
   // The changed file must neither come from the cache nor be stored in it.
-  configureVitest: ({ experimental_defineCacheKeyGenerator }) =>
-    experimental_defineCacheKeyGenerator(({ id }) => (id === target ? false : undefined)),
+  configureVitest: ({ defineCacheKeyGenerator }) =>
+    defineCacheKeyGenerator(({ id }) => (id === target ? false : undefined)),
   transform: (source, id) => {
     if (bug === undefined || id !== target) return undefined;
     isPlanted = true;
@@ -51,7 +51,8 @@ export default defineConfig({
     // A thread starts faster than a process, and the cache saves transforming the source for every bug.
     pool: 'threads',
     maxWorkers: 1,
-    experimental: { fsModuleCache: true, fsModuleCachePath: 'node_modules/.cache/odradek/planted-modules' },
+    fsModuleCache: true,
+    fsModuleCachePath: 'node_modules/.cache/odradek/planted-modules',
     testTimeout: TEST_TIMEOUT_MS,
     hookTimeout: TEST_TIMEOUT_MS,
     expect: { poll: PATIENCE },

@@ -220,7 +220,7 @@ function tear(
 ): { readonly position: number; readonly bytes: Uint8Array }[] {
   if (random.chance(0.5)) return [{ position, bytes: bytes.subarray(0, random.between(0, bytes.length)) }];
   const pieces: { position: number; bytes: Uint8Array }[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const end = Math.min(bytes.length, start + SECTOR_BYTES - ((position + start) % SECTOR_BYTES));
     if (random.chance(0.5)) pieces.push({ position: position + start, bytes: bytes.subarray(start, end) });
     start = end;

@@ -36,7 +36,7 @@ const liveByName = {
 const common = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   plugins: [requiredBuiltins],
   metafile: true,
   logLevel: 'warning',

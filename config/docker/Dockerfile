@@ -16,7 +16,7 @@
 #
 # The image also runs sources, sinks and mirrors, and includes their client libraries: "docker run ... odradek sink postgres ...".
 # Containers that share the host's network each need their own ODRADEK_HEALTH_PORT and ODRADEK_CONNECTOR_HEALTH_PORT.
-ARG NODE_IMAGE=node:22-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /build

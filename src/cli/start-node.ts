@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { optimizeSooner, startWithSmallHeap, stayOptimized } from '../core/platform/process/v8-flags.ts';
+import { startWithSmallHeap, stayOptimized } from '../core/platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { NodeArguments, NodePorts } from './node.ts';
 
@@ -27,7 +27,6 @@ export async function startNode(
     endStart();
     keepCompiled();
     // Earlier, it would cost a fifth more CPU time, for code that runs only at startup.
-    optimizeSooner();
   });
 }
 

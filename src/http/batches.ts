@@ -88,7 +88,7 @@ export function batchesOf(
         timestampOf: (index: number) => plainRecords[index]?.timestamp ?? layout.timestamp,
       };
       const batches: Batch[] = [];
-      for (let start = 0; start < indexes.length; ) {
+      for (let start = 0; start < indexes.length;) {
         const plain = packBatch(plainRecords, packing, start);
         const larger = tracedRecords && packBatch(tracedRecords, packing, start, plain.end);
         const { bytes, end } =

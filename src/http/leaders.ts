@@ -87,7 +87,7 @@ export class Leaders {
     before: number,
   ): AsyncGenerator<readonly Uint8Array[]> {
     const { leaders, context } = this.#host;
-    for (let offset = before, isComplete = false; !isComplete; ) {
+    for (let offset = before, isComplete = false; !isComplete;) {
       const page = await this.#retry(topicId, 0, async () => {
         const { leader = -1, leaderEpoch = -1 } = context.image().partition(topicId, 0) ?? {};
         const { partitions } = await leaders.lookupKeys(leader, {

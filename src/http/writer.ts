@@ -334,7 +334,7 @@ async function chargeQuotas(call: Call, bytes: number): Promise<void> {
   // A `request_percentage` of 100 allows 1,000 ms per second.
   const usage = { producer_byte_rate: bytes, request_percentage: call.budget.busyMs / 10 };
   call.budget.busyMs = 0;
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     const throttle = host.throttle.chargeUnlessExhausted(from, usage);
     if (!throttle) return;
     const { key, quota, waitMs } = throttle;

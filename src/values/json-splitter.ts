@@ -41,7 +41,7 @@ export class JsonSplitter {
   /** Returns the values that the chunk completes, without the white space between them. */
   push(chunk: Uint8Array): Uint8Array[] {
     const values: Uint8Array[] = [];
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#pendingBytes === 0 && (chunk[at] as number) <= SPACE) at++;
       else {
         const { value, end } = this.read(chunk, at);

@@ -149,7 +149,7 @@ async function lookups(): Promise<Part> {
       const latencies: number[] = [];
       const startMs = performance.now();
       const loop = async () => {
-        for (let sentMs = startMs; sentMs < startMs + durationMs; ) {
+        for (let sentMs = startMs; sentMs < startMs + durationMs;) {
           await lookUp(keyAt(Math.floor(Math.random() * keys)));
           const nowMs = performance.now();
           latencies.push(nowMs - sentMs);

@@ -80,7 +80,7 @@ async function run(): Promise<Costs & { shownMs: number }> {
   }
   const shownMs = performance.now() - startMs;
   let last = await costs();
-  for (let quiet = 0; quiet < 3; ) {
+  for (let quiet = 0; quiet < 3;) {
     await sleep(300);
     const before = last.recordsProcessed;
     last = await costs();

@@ -55,7 +55,7 @@ async function pump(client: Odradek): Promise<void> {
   await producer.flush();
   const consumer = client.consumer({ group: 'bulk', autoOffsetReset: 'earliest' });
   consumer.subscribe('bulk');
-  for (let read = 0; read < RECORDS; ) read += (await consumer.poll(1_000)).length;
+  for (let read = 0; read < RECORDS;) read += (await consumer.poll(1_000)).length;
   await client.close();
 }
 

@@ -1,7 +1,7 @@
 /**
  * `make bench [RECORDS=1000000]`: measures this client's produce and consume throughput against three local
  * nodes, with 100-byte records and acks=all. The baseline is the rate at which one core can encode and decode
- * the same batches. Other Node.js clients then run too, if they can be installed; one requires `node24`.
+ * the same batches. Other Node.js clients then run too, if they can be installed.
  */
 import { Odradek } from '../../src/client/node.ts';
 import { verifyBatch } from '../../src/core/protocol/records/record-batch.ts';
@@ -118,7 +118,7 @@ async function consume(topic: string, count: number): Promise<number> {
   await using consumer = client.consumer({ from: 'earliest', pollRecordsMax: 5_000 });
   const startMs = performance.now();
   await consumer.assign(partitionsOf(topic));
-  for (let read = 0; read < count; ) read += (await consumer.poll(1_000)).length;
+  for (let read = 0; read < count;) read += (await consumer.poll(1_000)).length;
   return perSecond(count, startMs);
 }
 

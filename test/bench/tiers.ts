@@ -140,7 +140,7 @@ async function consume(topic: string, megabytes: number, memory: number[] = []):
   await consumer.assign([{ topic, partition: 0 }]);
   const { pid } = cluster.node(await leaderOf(topic));
   const total = megabytes * RECORDS_PER_MB;
-  for (let count = 0; count < total; ) {
+  for (let count = 0; count < total;) {
     count += (await consumer.poll(1000)).length;
     if (count < ((memory.length + 1) * total) / 5) continue;
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');

@@ -41,10 +41,6 @@ test.each(['make fuzz', 'ONLY=core', 'postgres18', ...numbers.map((shard) => `SH
   },
 );
 
-test.each(['NODE=22', 'NODE=24'])('a third of the shards use %s', (text) =>
-  expect(shardsWith(text)).toBe(SHARDS / 3),
-);
-
 test('each test with time bounds has the machine to itself', () => {
   const stages = shards.flatMap(({ alone }) => alone);
   expect(filesIn(stages)).toEqual(TIME_BOUNDED.toSorted());

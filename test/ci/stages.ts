@@ -14,8 +14,6 @@ import type { Stage } from './stage.ts';
 const RANDOM_PLANS = 12;
 /** `make sim` checks the coverage of faults, workloads and situations from this many plans on. */
 const COVERING_PLANS = 200;
-/** The major versions of Node.js for the quick tests, which the shards use in turn. The first is the installed one. */
-const NODE_VERSIONS = [undefined, 22, 24];
 
 export interface Stages {
   /** Simulations that run before all other stages, because new seeds are the most likely to fail. */
@@ -36,7 +34,7 @@ export function shardStages(
   const { names } = splitIntoShards(files, durations)[shard - 1];
   return {
     tests: [
-      quickTests(NODE_VERSIONS[(shard - 1) % NODE_VERSIONS.length]),
+      quickTests(),
       ...(shard === SHARDS ? [CORE_ALONE] : []),
       ...longStages(files, names, shard, seed),
       realChaos(seed),
@@ -65,12 +63,7 @@ export function allStages(files: readonly string[], durations: Durations, seed: 
         command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS='--all --twice'`,
       },
     ],
-    tests: [
-      ...NODE_VERSIONS.map((node, index) => quickTests(node, node && seed + index)),
-      CORE_ALONE,
-      ...longTests,
-      realChaos(seed),
-    ],
+    tests: [quickTests(), quickTests(seed), CORE_ALONE, ...longTests, realChaos(seed)],
     simulations: [KEPT_PLANS, ...Array.from({ length: SHARDS }, (_, at) => plantedBugs(at + 1, seed))],
     alone: timeBoundedStages(files, seed),
   };
@@ -84,11 +77,10 @@ const KEPT_PLANS: Stage = {
 };
 
 /** Without a seed, the inputs are those of a new user's first run. */
-function quickTests(node: number | undefined, seed?: number): Stage {
-  const variables = `${node ? `NODE=${node} ` : ''}${seed ? `SEED=${seed} ` : ''}`;
+function quickTests(seed?: number): Stage {
   return {
-    title: `quick tests${node ? ` on Node.js ${node}` : ''}`,
-    command: `${variables}.ci/elsewhere make --keep-going test test-rest`,
+    title: seed ? 'quick tests with a new seed' : 'quick tests',
+    command: `${seed ? `SEED=${seed} ` : ''}.ci/elsewhere make --keep-going test test-rest`,
   };
 }
 

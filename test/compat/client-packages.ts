@@ -104,14 +104,3 @@ export function goProgram(module: string, version: string, program: string): str
   );
   return directory && join(directory, program);
 }
-
-/** `.ci/install` puts Node.js 22 beside the directory that has `node24`. */
-export const node22 = process.env.PATH?.split(':')
-  .map((directory) => join(directory, '../node22/bin/node'))
-  .find(existsSync);
-
-/** Returns a Node.js binary of at least this major version: the current one, or `node24`. */
-export function nodeSince(major: number): string | undefined {
-  const script = `process.exit(parseInt(process.versions.node) >= ${major} ? 0 : 1)`;
-  return [process.execPath, 'node24'].find((command) => succeeds(command, '-e', script));
-}

@@ -5,7 +5,7 @@
 import { createWriteStream } from 'node:fs';
 import { Kafka } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { nodeSince, npmPackage, pythonWith } from './client-packages.ts';
+import { npmPackage, pythonWith } from './client-packages.ts';
 import { FLAWLESS, GroupTrial, memberProcess, type StartMember } from './group-trial.ts';
 import { type CompatCluster, hasKcat, leaderOf, startCluster } from './support.ts';
 
@@ -30,11 +30,10 @@ const kafkajs: StartMember = async ({ kafka, groupId, topic, logFile, onRecord }
 };
 
 const platformaticFolder = npmPackage('@platformatic/kafka', '2.15.0');
-const newerNode = nodeSince(22);
 const platformatic = (config: object) =>
-  platformaticFolder && newerNode
+  platformaticFolder
     ? memberProcess(({ kafka, groupId, topic }) => [
-        ...[newerNode, `${members}/platformatic.mjs`, platformaticFolder, kafka, groupId, topic],
+        ...[process.execPath, `${members}/platformatic.mjs`, platformaticFolder, kafka, groupId, topic],
         JSON.stringify(config),
       ])
     : undefined;

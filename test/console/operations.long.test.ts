@@ -59,7 +59,6 @@ async function started(config: ClusterOptions['config'] = {}) {
   const pageErrors = collectPageErrors(page);
   const open = (route = '') => page.goto(`${cluster.node(1).url.replace(/^ws/, 'http')}/#/${route}`);
   const click = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
-  // biome-ignore lint/performance/useDomNodeTextContent: the patterns rely on the line breaks between elements
   const text = () => page.locator('main').innerText();
   /** Waits until the page or its dialog has the text, and checks that it is accessible. */
   const shows = async (pattern: RegExp) => {

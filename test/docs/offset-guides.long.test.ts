@@ -38,7 +38,7 @@ describe('commits', () => {
       const stopping = new AbortController();
       const start = () => fragment(example(heading), { ...app, signal: stopping.signal });
       const first = start();
-      await expect.poll(committed).toBe(3);
+      await expect.poll(() => committed()).toBe(3);
       await write([4, 5, 6]);
       await expect(first.done).rejects.toThrow('cannot store 4');
       expect(await committed()).toBe(3);
@@ -83,7 +83,7 @@ describe('commits', () => {
     const seen: (number | undefined)[] = [];
     const charge = async () => seen.push(await committed());
     const { stop } = fragment(example('Commit a specific offset'), { charge });
-    await expect.poll(committed).toBe(3);
+    await expect.poll(() => committed()).toBe(3);
     await stop();
     expect(seen.slice(1)).toEqual([1, 2]);
   });

@@ -157,7 +157,7 @@ describe('reading', () => {
     const sent = Array.from({ length: 40 }, (_, index) => index);
     await Promise.all(sent.map((index) => producer.send({ topic, key: `${index}`, value: `${index}` })));
     const read: number[] = [];
-    for (let page = { atEnd: false, cursor: '', records: [] }; !page.atEnd; ) {
+    for (let page = { atEnd: false, cursor: '', records: [] }; !page.atEnd;) {
       page = (await http(`${url}/records?limit=7&cursor=${page.cursor}`)).body;
       read.push(...page.records.map(({ value }) => value));
     }
@@ -298,7 +298,7 @@ describe('the REST Proxy API', () => {
     });
     sending.write('{"value":{"type":"STRING","data":"}"}}{"records":[]} {"value":');
     const lines = createInterface((await once(sending, 'response'))[0])[Symbol.asyncIterator]();
-    const next = async () => JSON.parse((await lines.next()).value);
+    const next = async () => JSON.parse(String((await lines.next()).value));
     expect(await next()).toMatchObject({ error_code: 200, offset: 0, value: { type: 'STRING', size: 1 } });
     expect(await next()).toMatchObject({ error_code: 400 });
     sending.end('{"type":"JSON","data":1}}{');

@@ -187,7 +187,7 @@ test('streams that stop in mid-record hold up nobody, and time out', async () =>
     onTestFinished(() => void sending.destroy());
     sending.write(`{"key":{"type":"STRING","data":"${user}"}}${text}`);
     const lines = createInterface((await once(sending, 'response'))[0])[Symbol.asyncIterator]();
-    const next = async () => JSON.parse((await lines.next()).value);
+    const next = async () => JSON.parse(String((await lines.next()).value));
     expect(await next()).toMatchObject({ error_code: 200 });
     return { sending, next };
   };

@@ -33,7 +33,7 @@ function batchAt(offset: number, count: number, transactional = false, epoch = 0
 function recordsOf(runs: readonly Uint8Array[]) {
   return [...batchesOf(runs)].flatMap(({ batch, header }) => {
     const records = [];
-    for (const cursor = new RecordCursor(batch, header); cursor.next(); )
+    for (const cursor = new RecordCursor(batch, header); cursor.next();)
       records.push({
         offset: cursor.offset,
         timestamp: cursor.timestamp,
@@ -59,7 +59,7 @@ test('chunks are contiguous and keep every record, whatever the gaps and the fir
         return batchAt(end - count, count, transactional);
       });
       const copy: Uint8Array[] = [];
-      for (let offset = from; offset < end; ) {
+      for (let offset = from; offset < end;) {
         const { records, endOffset } = chunkOf(
           [Buffer.concat([...log, batchAt(end, 2).subarray(0, -1)])],
           offset,

@@ -100,7 +100,7 @@ test(
       (await target.admin.listOffsets([{ topic: 'reports.delayed', partition: 0 }], 'latest'))[0]?.offset ??
       0;
     // Each tick writes the schedule again.
-    for (const before = await end(); (await end()) < before + 6; ) await sleep(1_000);
+    for (const before = await end(); (await end()) < before + 6;) await sleep(1_000);
     expect(await target.admin.describeQueue('reports')).toMatchObject({ waiting: 1 });
   }),
 );

@@ -53,7 +53,7 @@ test.skipIf(!existsSync('/proc/self/status'))(
       // Consume all records with a normal client, which also gives the stalled readers' buffers time to fill.
       const consumer = client.consumer({ autoOffsetReset: 'earliest' });
       await consumer.assign([{ topic: 'large', partition: 0 }]);
-      for (let left = 1000; left > 0; ) left -= (await consumer.poll()).length;
+      for (let left = 1000; left > 0;) left -= (await consumer.poll()).length;
       const grown = peakMemory(pid ?? 0) - before;
       console.info(`${READERS} clients that read nothing cost ${Math.round(grown / MIB)} MiB`);
       expect(grown).toBeLessThan((READERS + 1) * PER_READER_BYTES_MAX);

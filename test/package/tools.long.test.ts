@@ -19,14 +19,13 @@ import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
-import { node22, nodeSince, npmProject } from '../compat/client-packages.ts';
+import { npmProject } from '../compat/client-packages.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { outputOf, packBuild, projectWith, root, run } from './support.ts';
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 
 const node = process.execPath;
-const node24 = nodeSince(24);
 
 const tools = npmProject('webpack@5.114.4', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5');
 // Nest 12 consists of ES modules, which Jest cannot load with its default settings.
@@ -96,17 +95,13 @@ describe.skipIf(!nest)('Jest', () => {
   const jest = join(String(nest), 'node_modules/jest/bin/jest.js');
   const PASSED = /^Tests: +(\d+) passed, \1 total$/m;
 
-  for (const [version, program] of Object.entries({ 20: node, 22: node22, 24: node24 }))
-    test.skipIf(!program)(
-      `runs every entry point with its default settings, and a NestJS test through ts-jest, on Node.js ${version}`,
-      async () => {
-        const cwd = join(app, 'jest');
-        rmSync(join(cwd, 'result.json'), { force: true });
-        expect((await outputOf(cwd, String(program), jest)).stderr).toMatch(PASSED);
-        expect(JSON.parse(readFileSync(join(cwd, 'result.json'), 'utf8'))).toEqual(IN_NODE);
-        expect((await outputOf(join(app, 'nest'), String(program), jest)).stderr).toMatch(PASSED);
-      },
-    );
+  test('runs every entry point with its default settings, and a NestJS test through ts-jest', async () => {
+    const cwd = join(app, 'jest');
+    rmSync(join(cwd, 'result.json'), { force: true });
+    expect((await outputOf(cwd, node, jest)).stderr).toMatch(PASSED);
+    expect(JSON.parse(readFileSync(join(cwd, 'result.json'), 'utf8'))).toEqual(IN_NODE);
+    expect((await outputOf(join(app, 'nest'), node, jest)).stderr).toMatch(PASSED);
+  });
 
   test("renders the React hooks in the manual's jsdom environment", async () => {
     const file = 'jsdom-environment.cjs';

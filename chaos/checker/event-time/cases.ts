@@ -109,7 +109,7 @@ export function caseOf(random: Prng, number: number, dependsOnOrder: boolean): C
   const openings = dependsOnOrder ? ORDER_OPENINGS : OPENINGS;
   const choices = dependsOnOrder ? [...OPS, ...ORDER_OPS] : OPS;
   const ops = [...openings[number % openings.length]];
-  for (const length = random.between(1, STEPS_MAX); ops.length < length; ) ops.push(random.pick(choices));
+  for (const length = random.between(1, STEPS_MAX); ops.length < length;) ops.push(random.pick(choices));
   const topics: Topic[] = [];
   const addTopic = (kind: Topic['kind'], isRekeyed: boolean): Side => {
     const name = `in${topics.length}`;

@@ -23,8 +23,7 @@ export interface LoggedRecord extends KeyedRecord {
  * yet, the start is the end of the log, which had reached at least `endOffsetMin`.
  */
 export type Start =
-  | { readonly offset: number }
-  | { readonly timestamp: number; readonly endOffsetMin: number };
+  { readonly offset: number } | { readonly timestamp: number; readonly endOffsetMin: number };
 
 /** What one reader received from one partition. A seek or a restart begins a new reading, but a failover does not. */
 export interface Reading {

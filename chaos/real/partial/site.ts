@@ -118,7 +118,7 @@ export class Site {
 
   /** Lets the node run only now and then, as a scheduler does on an overloaded machine. */
   async starve(id: number, runMs: number, waitMsMax: number): Promise<never> {
-    for (const child = this.#processes.get(id) as ChildProcess; ; ) {
+    for (const child = this.#processes.get(id) as ChildProcess; ;) {
       child.kill('SIGSTOP');
       await sleep(Math.random() * waitMsMax);
       child.kill('SIGCONT');

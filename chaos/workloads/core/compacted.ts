@@ -198,7 +198,7 @@ function note(found: Map<string, string>, key: string, value: string | null): vo
 
 async function readLog(log: PartitionLog, found: Map<string, string>): Promise<void> {
   const decoder = new TextDecoder();
-  for (let offset = log.logStartOffset; offset < log.highWatermark; ) {
+  for (let offset = log.logStartOffset; offset < log.highWatermark;) {
     const { records, nextOffset } = await log.read(offset, READ_BYTES, log.highWatermark);
     for (const batch of records) {
       if ((readBatchHeader(batch).attributes & ATTRIBUTE.control) !== 0) continue;

@@ -78,7 +78,7 @@ export class Copier extends MemberProcess {
   }
 
   async #run(): Promise<void> {
-    for (let producer = this.#connect(); ; ) {
+    for (let producer = this.#connect(); ;) {
       // An empty transaction fences the previous process, whose open transaction would block reads and offset
       // fetches.
       const begun = producer.transaction(() => {});

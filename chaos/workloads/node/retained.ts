@@ -139,7 +139,7 @@ function tombstones(context: WorkloadContext): Part {
 
 async function keysIn(log: PartitionLog): Promise<Set<string>> {
   const keys = new Set<string>();
-  for (let offset = log.logStartOffset; offset < log.highWatermark; ) {
+  for (let offset = log.logStartOffset; offset < log.highWatermark;) {
     const { records, nextOffset } = await log.read(offset, READ_BYTES, log.highWatermark);
     for (const { key } of records.flatMap(splitBatches).flatMap((batch) => decodeRecords(batch)))
       keys.add(new TextDecoder().decode(key ?? undefined));
@@ -178,7 +178,7 @@ function hasRecordsOf(producerId: number, log: PartitionLog, disk: SimDisk): boo
   for (const name of disk.peekDurableNames(log.directory).filter((each) => each.endsWith('.log'))) {
     const bytes = disk.peek(`${log.directory}/${name}`) ?? new Uint8Array();
     // Padding or a torn write may follow the last batch.
-    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= bytes.length && bytes[at + MAGIC_POSITION] === 2; ) {
+    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= bytes.length && bytes[at + MAGIC_POSITION] === 2;) {
       const header = readBatchHeader(bytes, at);
       if (header.baseOffset >= log.highWatermark) break;
       const isLive = header.recordCount > 0 && header.baseOffset >= log.logStartOffset;

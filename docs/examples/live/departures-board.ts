@@ -34,7 +34,7 @@ async function replayOnce({ producer, topic, speed, signal, onFailure }: BoardOp
       startMs = performance.now();
       clockMs = queue[0]?.dateMs ?? 0;
     }
-    for (let next = 0; next < queue.length && !signal.aborted; ) {
+    for (let next = 0; next < queue.length && !signal.aborted;) {
       const nowMs = clockMs + (performance.now() - startMs) * speed;
       const later = queue.findIndex(({ dateMs }, index) => index >= next && dateMs > nowMs);
       const end = later < 0 ? queue.length : later;

@@ -13,16 +13,7 @@ export const LOCK_KEY = '#lock';
 
 /** A `source` is the connector behind the tables or the outbox. An `external` topic is only read, and not owned. */
 export type PartKind =
-  | 'topic'
-  | 'queue'
-  | 'schedule'
-  | 'table'
-  | 'outbox'
-  | 'source'
-  | 'view'
-  | 'sink'
-  | 'worker'
-  | 'external';
+  'topic' | 'queue' | 'schedule' | 'table' | 'outbox' | 'source' | 'view' | 'sink' | 'worker' | 'external';
 
 export interface MarkedPart {
   readonly kind: PartKind;

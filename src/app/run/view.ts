@@ -140,7 +140,7 @@ async function awaitCapture(
   tables: readonly string[],
 ): Promise<void> {
   const { client, signal, logger, report } = context;
-  for (let reported: string | undefined; !signal.aborted; ) {
+  for (let reported: string | undefined; !signal.aborted;) {
     const table = await firstUncaptured(client, tables);
     if (!table) return;
     if (table !== reported)

@@ -127,7 +127,7 @@ export class PartitionUploader {
       this.#readIn = 'several';
     }
     this.#base = undefined;
-    for (let restarts = 0; this.#offset < this.cut.endOffset; ) {
+    for (let restarts = 0; this.#offset < this.cut.endOffset;) {
       try {
         await this.#context.retrying(() => this.#copySegment());
       } catch (error) {
@@ -180,7 +180,7 @@ export class PartitionUploader {
       .map(({ baseOffset, endOffset }) => ({ baseOffset: Math.max(baseOffset, startOffset), endOffset }));
     for (const { baseOffset, endOffset } of current) {
       if (baseOffset >= sharedOffset) break;
-      for (let offset = baseOffset; offset < endOffset && baseOffset < sharedOffset; ) {
+      for (let offset = baseOffset; offset < endOffset && baseOffset < sharedOffset;) {
         const { gapEndOffset = 0 } = await this.#read(offset, 1);
         if (gapEndOffset === 0) sharedOffset = baseOffset;
         offset = gapEndOffset;
@@ -248,7 +248,7 @@ export class PartitionUploader {
     const read = (offset: number) => this.#read(offset, chunkBytes);
     this.#readOffset = this.#offset;
     let next: Promise<BackupChunk> | undefined = read(this.#offset);
-    for (let bytes = 0; next; ) {
+    for (let bytes = 0; next;) {
       const chunk: BackupChunk = await next;
       const { records, nextOffset, leaderEpoch } = chunk;
       const isFull = records.reduce((sum, { length }) => sum + length, bytes) >= segmentBytes;
@@ -260,7 +260,7 @@ export class PartitionUploader {
       if (records.length === 0) throw this.#invalidated('was compacted beyond the end of the backup');
       if (chunk.gapEndOffset) scanned.gaps.push({ baseOffset: this.#readOffset, endOffset: nextOffset });
       for (const run of records) {
-        for (let position = 0; position < run.length; ) {
+        for (let position = 0; position < run.length;) {
           const header = readBatchHeader(run, position);
           this.#scan(header, scanned);
           position += header.sizeBytes;

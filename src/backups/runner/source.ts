@@ -67,7 +67,7 @@ export class BackupSource {
   /** Downloads the metadata snapshot of the cut. */
   async readMetadata(holdId: number): Promise<Uint8Array> {
     let snapshot: Uint8Array | undefined;
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const { sizeBytes, data } = await this.#toController(ReadBackupMetadata, { holdId, position });
       snapshot ??= new Uint8Array(sizeBytes);
       snapshot.set(data, position);

@@ -19,8 +19,7 @@ export const STOP_TIMEOUT_MS = 5_000;
 
 /** A message from `develop.ts`. The application and its libraries can send others on the same channel. */
 export type DevReport =
-  | { readonly odradek: 'reset' }
-  | { readonly odradek: 'running'; readonly name: string };
+  { readonly odradek: 'reset' } | { readonly odradek: 'running'; readonly name: string };
 
 /** Keeps at most one version of an application running. */
 export class Reloader {

@@ -38,7 +38,7 @@ class RowReader {
 
   read(chunk: Uint8Array): Positioned<Value>[] {
     const rows: Positioned<Value>[] = [];
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (!this.#position) this.#between(chunk[at] as number);
       const position = this.#position;
       let end = at + 1;

@@ -137,7 +137,7 @@ export class PartitionWriter {
 
   /** Writes the records in runs. Each run ends at a rejected record, and the next one begins after it. */
   async #write(owned: AssignedPartition, records: readonly Decoded[]): Promise<void> {
-    for (let rest = records; ; ) {
+    for (let rest = records; ;) {
       const unreadable = rest.findIndex(isRejected);
       const good = (unreadable < 0 ? rest : rest.slice(0, unreadable)) as readonly SinkRecord[];
       let written = await this.#timed(owned, () => this.#sink.store.write(owned, good));

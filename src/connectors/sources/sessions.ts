@@ -29,7 +29,7 @@ export async function runSessions(
   { signal, outbox, hasStarted, runSession }: Sessions,
 ): Promise<void> {
   const deadlineMs = nodeClock.monotonicMs() + settings.startTimeoutMs;
-  for (let failures = 0; !signal.aborted; ) {
+  for (let failures = 0; !signal.aborted;) {
     const startMs = nodeClock.monotonicMs();
     const error = await runSession().catch(asError);
     if (error instanceof InvariantError) throw error;

@@ -48,7 +48,7 @@ export class Needle {
     if (!this.#isExact && wanted.length !== this.#text.length) return this.isIn(decoder.decode(bytes));
     const last = wanted.length - 1;
     if (last < 0) return true;
-    for (let at = last; at < bytes.length; ) {
+    for (let at = last; at < bytes.length;) {
       let same = 0;
       while (same <= last && fold[bytes[at - same] as number] === wanted[last - same]) same += 1;
       if (same > last) return true;

@@ -54,7 +54,7 @@ export function searchFor(expression: string): Matches | undefined {
 export function termsOf(expression: string): Term[] {
   const terms: Term[] = [];
   const text = expression.trim().replaceAll(/\s+/g, ' ');
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     while (text[at] === ' ') at += 1;
     TERM.lastIndex = at;
     const found = TERM.exec(text);

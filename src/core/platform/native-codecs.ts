@@ -20,7 +20,7 @@ export interface PlainCompressor extends Compressor {
   uncompress(bytes: Uint8Array): Uint8Array;
 }
 
-/** The zstd functions that `node:zlib` has since Node.js 22.15. */
+/** The zstd functions of `node:zlib`. */
 interface ZstdOfZlib {
   readonly constants: { readonly ZSTD_c_compressionLevel: number };
   zstdCompressSync(bytes: Uint8Array, options: { params?: { [parameter: number]: number } }): Uint8Array;
@@ -35,7 +35,7 @@ export async function nativeGzip(): Promise<BoundedCompressor> {
   };
 }
 
-/** Loads the zstd codec of `node:zlib`. Returns undefined before Node.js 22.15, which added that codec. */
+/** Loads the zstd codec of `node:zlib`. Returns undefined in a runtime whose `node:zlib` lacks it. */
 export async function nativeZstd(): Promise<BoundedCompressor | undefined> {
   return zstdOfZlib(await import('node:zlib'));
 }

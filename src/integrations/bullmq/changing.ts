@@ -133,7 +133,7 @@ export class Changing {
   /** Follows the unfinished descendants of a job through their queues. */
   async #hasLocks(id: string): Promise<boolean> {
     const seen = new Set([jobKeyOf({ queue: this.#scope.queue, id })]);
-    for (let level = [...seen]; level.length > 0; ) {
+    for (let level = [...seen]; level.length > 0;) {
       const jobs = level.map(parseJobKey);
       const found = await Promise.all(
         Array.from(new Set(jobs.map(({ queue }) => queue)), (queue) =>
@@ -187,7 +187,7 @@ export class Changing {
     const list = listOf(state);
     const idsMax = numberOrNone(limit) || TIME_MAX;
     let ids: string[] = [];
-    for (let hasMore = list !== undefined; list && hasMore; ) {
+    for (let hasMore = list !== undefined; list && hasMore;) {
       const cleaned = await this.#scope.session.change('clean', {
         list,
         untilMs,

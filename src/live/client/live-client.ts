@@ -237,7 +237,7 @@ export class LiveClient<E extends number = number> {
     );
     this.#progressAtMs = runtime.clock.monotonicMs();
     // Without `timeoutMs`, each acknowledgement renews the time.
-    for (let sinceMs = -1; sinceMs < this.#progressAtMs; ) {
+    for (let sinceMs = -1; sinceMs < this.#progressAtMs;) {
       sinceMs = this.#progressAtMs;
       await atMostUntil(runtime, sinceMs + waitMs, flushing, signal);
       if (timeoutMs !== undefined) break;

@@ -58,7 +58,7 @@ export function selectionOf(
   const notes: string[] = [];
   const left = new Set(isEverything ? [] : applicationsOf(image, all));
   // The input of one application can be a topic of another.
-  for (let size = -1; size !== left.size; ) {
+  for (let size = -1; size !== left.size;) {
     size = left.size;
     for (const application of left) {
       const { kind, groupId, topics } = application;

@@ -55,7 +55,7 @@ const SPAN_MAX = 2 ** 31 - 1;
 /** Yields the complete batches of a fetch, with verified checksums. @throws RecordBatchError, Diverged */
 export function* batchesOf(runs: readonly Uint8Array[]): Generator<Batch> {
   for (const run of runs)
-    for (let at = 0; at + FIELD.magic < run.length; ) {
+    for (let at = 0; at + FIELD.magic < run.length;) {
       const end = at + FIELD.partitionLeaderEpoch + readInt32(run, at + FIELD.length);
       // Kafka truncates the last batch at the size limit of the fetch.
       if (end > run.length) return;
@@ -82,7 +82,7 @@ export function* slicesOf(
   let [records, bytes, endOffset]: [Uint8Array[], number, number] = [[], 0, -1];
   for (const run of runs) {
     let from = 0;
-    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= run.length; ) {
+    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= run.length;) {
       const size = FIELD.partitionLeaderEpoch + readInt32(run, at + FIELD.length);
       if (size < RECORD_BATCH_HEADER_BYTES || at + size > run.length) break;
       if (bytes > 0 && bytes + size > bytesMax) {
@@ -182,7 +182,7 @@ export function withMarker(
       continue;
     }
     let free = header.baseOffset;
-    for (const cursor = new RecordCursor(batch, header); !owner && cursor.next() && cursor.offset === free; )
+    for (const cursor = new RecordCursor(batch, header); !owner && cursor.next() && cursor.offset === free;)
       free++;
     addPart(head, batch, header, free);
     addMarker(head, owner ?? urgent);

@@ -50,7 +50,7 @@ export async function checkRecord(source: Side, copy: Side, offset: number): Pro
 
 async function recordAt(side: Side, offset: number): Promise<RecordCursor | undefined> {
   for await (const batch of batchesIn(side, offset, offset + 1))
-    for (const cursor = await cursorOf(batch); cursor.next(); ) if (cursor.offset === offset) return cursor;
+    for (const cursor = await cursorOf(batch); cursor.next();) if (cursor.offset === offset) return cursor;
   return undefined;
 }
 
@@ -74,7 +74,7 @@ export async function compactedOutcome(
   let next = 0;
   for await (const batch of batchesIn(source, firstOffset, endOffset)) {
     if (isOwn(batch.header)) return undefined;
-    for (const cursor = await cursorOf(batch); !isCommitted && cursor.next(); ) {
+    for (const cursor = await cursorOf(batch); !isCommitted && cursor.next();) {
       let range = own[next];
       while (range && lastOffsetOf(range) < cursor.offset) range = own[++next];
       isCommitted = range !== undefined && range.baseOffset <= cursor.offset;
@@ -85,7 +85,7 @@ export async function compactedOutcome(
 
 /** Yields the batches that overlap a range of offsets below the high watermark, except those that were deleted. */
 export async function* batchesIn({ cluster, at }: Side, from: number, to: number): AsyncGenerator<Batch> {
-  for (let offset = Math.max(from, await cluster.offsetOf(at, 'start')); offset < to; ) {
+  for (let offset = Math.max(from, await cluster.offsetOf(at, 'start')); offset < to;) {
     // A fetch returns at least one batch, which is all that a single offset requires.
     const options = { waitMs: STORED_WAIT_MS, ...(to - offset === 1 && { bytesMax: 1 }) };
     const fetched = await cluster.fetchOne({ ...at, offset, lastEpoch: -1 }, options);

@@ -237,7 +237,7 @@ async function* recordsIn(
   fromOffset: number,
   endOffset: number,
 ): AsyncGenerator<TailRecord> {
-  for (let offset = fromOffset, isCommitted = true; offset < endOffset; ) {
+  for (let offset = fromOffset, isCommitted = true; offset < endOffset;) {
     const fetched = succeeded(await cluster.fetchOne({ ...at, offset, lastEpoch: -1 }, { isCommitted }));
     const aborted = new AbortedBatches(fetched.abortedTransactions ?? []);
     const before = offset;

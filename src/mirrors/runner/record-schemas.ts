@@ -130,7 +130,7 @@ export async function sampleSchemas(
       for (const batch of batchesOf(succeeded(fetched).records)) {
         offset = lastOffsetOf(batch.header) + 1;
         if (batch.header.attributes & ATTRIBUTE.control || batch.header.recordCount === 0) continue;
-        for (const cursor = await cursorOf(batch); cursor.next(); )
+        for (const cursor = await cursorOf(batch); cursor.next();)
           if (cursor.offset >= start) found.add(at.topic, cursor);
       }
     }

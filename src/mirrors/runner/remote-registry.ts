@@ -79,7 +79,7 @@ export class RemoteRegistry {
   async list<T>(route: string, query: Query = {}): Promise<T[]> {
     const kind = route.slice(route.lastIndexOf('/'));
     const items = new Map<string, T>();
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const search = new URLSearchParams({ ...query, offset: `${offset}`, limit: `${PAGE_ITEMS}` });
       const page = await this.send<T[]>('GET', `${route}?${search}`);
       const [before, longest = 1] = [items.size, this.#pageLengths.get(kind)];

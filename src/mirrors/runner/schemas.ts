@@ -27,7 +27,7 @@ export async function readSchemas(cluster: RemoteCluster): Promise<SchemaVersion
   const decoder = new TextDecoder();
   for await (const batch of batchesIn({ cluster, at }, 0, await cluster.offsetOf(at, 'end'))) {
     if (batch.header.attributes & ATTRIBUTE.control) continue;
-    for (const cursor = await cursorOf(batch); cursor.next(); ) {
+    for (const cursor = await cursorOf(batch); cursor.next();) {
       const text = (start: number, end: number) => decoder.decode(cursor.bytes.subarray(start, end));
       const record = readRecord(
         cursor.hasKey ? text(cursor.keyStart, cursor.keyEnd) : null,

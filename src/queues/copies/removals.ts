@@ -222,7 +222,7 @@ async function lastCommittedBatch(
   let last: CommittedBatch | undefined;
   for (let from = end, step = 2; !last && from > start; step *= 4) {
     from = Math.max(start, end - step);
-    for (let offset = from; offset < end; ) {
+    for (let offset = from; offset < end;) {
       const read = { topicId, partition: 0, offset, lastFetchedEpoch: -1 };
       const { responses } = await leaders.fetch(leaders.leaderOf(topicId, 0), [read], FETCH);
       const { records, abortedTransactions } = checked(responses[0]?.partitions[0]);

@@ -260,7 +260,7 @@ export class Relay {
     const tombstones = places.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
     // Below the feature level of job records, all tickets of a job have the same key.
     const forMs = places.every(({ turn }) => turn > 0) ? REMOVAL_MS_MAX : 0;
-    for (let start = 0; start < tombstones.length; ) {
+    for (let start = 0; start < tombstones.length;) {
       const { bytes, end } = this.#pack(tombstones, topic, start);
       const attempt = async () => {
         const { errorCode, errorMessage } = await leaders.produce(topic.id, 0, bytes);
@@ -435,7 +435,7 @@ export class Relay {
     // After a rejection, the jobs of that batch are sent one by one, to find the rejected ones.
     let singlyUntil = 0;
     try {
-      for (let start = 0; start < tickets.length && !this.#isClosed; ) {
+      for (let start = 0; start < tickets.length && !this.#isClosed;) {
         const { bytes, end } = this.#pack(records, topic, start, start < singlyUntil ? start + 1 : undefined);
         const batch = tickets.slice(start, end);
         const write = this.#host.leaders.produce(topic.id, partition, bytes);

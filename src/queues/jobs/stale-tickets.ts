@@ -13,7 +13,7 @@ export function* renewStaleTickets(
   { batchMs: ageMs, deadlineMs }: ErasureSchedule,
 ): Generator<undefined> {
   const { indexes, jobOf } = table.store;
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const startMs = nowMs();
     let isOverdue = false;
     for (const list of [indexes.delayed, indexes.retrying, indexes.waiting, indexes.running])

@@ -244,7 +244,7 @@ export class StrayTickets {
     const { replica, writer } = this.#owner;
     const { strayNotes } = replica.jobs;
     let hasFailed = false;
-    for (let lastKey = ''; writer.isWritable; ) {
+    for (let lastKey = ''; writer.isWritable;) {
       const notes = [...strayNotes.withdrawalsAfter(lastKey, RETRIED_NOTES_MAX)];
       if (notes.length === 0) break;
       lastKey = notes.at(-1)?.[0] as string;

@@ -171,7 +171,7 @@ export class DelayLog {
   /** Visits the records at ascending offsets. The cursor's bytes are valid only during the call. */
   async scan(wanted: Float64Array, visit: (cursor: RecordCursor) => void): Promise<void> {
     let bytesPerOffset = READ_BYTES;
-    for (let at = 0; at < wanted.length; ) {
+    for (let at = 0; at < wanted.length;) {
       const first = wanted[at] as number;
       const span = (wanted[at + READ_AHEAD_RECORDS] ?? Infinity) - first;
       this.#checkLeading();
@@ -213,7 +213,7 @@ function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): v
     return;
   }
   const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
-  for (const cursor = new RecordCursor(batch, header); cursor.next(); ) {
+  for (const cursor = new RecordCursor(batch, header); cursor.next();) {
     if (cursor.offset < fromOffset || cursor.keyStart === cursor.keyEnd) continue;
     const record = new DelayRecord(cursor);
     const id = index.digest(record.key);
@@ -235,7 +235,7 @@ export function visitRecords(
   while ((wanted[end] ?? Infinity) <= lastOffsetOf(header)) end++;
   if (end === from) return end;
   const cursor = new RecordCursor(batch, header);
-  for (let at = from; at < end && cursor.next(); ) {
+  for (let at = from; at < end && cursor.next();) {
     while (at < end && (wanted[at] as number) < cursor.offset) at++;
     if (wanted[at] === cursor.offset) visit(cursor);
   }

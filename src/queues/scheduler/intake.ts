@@ -257,7 +257,7 @@ const tooLarge = (limit: string): KafkaError =>
 function recordsOf(cursor: RecordCursor, bytesMax: number): DelayRecord[] {
   if (cursor.bytes.length > bytesMax) throw tooLarge(`${bytesMax} bytes uncompressed`);
   const records: DelayRecord[] = [];
-  for (let objects = 0; cursor.next(); ) {
+  for (let objects = 0; cursor.next();) {
     objects += 1 + cursor.headerCount;
     if (objects > BATCH_RECORDS_AND_HEADERS_MAX)
       throw tooLarge(`${BATCH_RECORDS_AND_HEADERS_MAX} records and headers`);

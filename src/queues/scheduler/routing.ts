@@ -107,7 +107,7 @@ export function* transactionalBatches<R extends RecordContent>(
 ): Generator<{ readonly bytes: Uint8Array; readonly records: readonly R[] }> {
   const sizeBytesMax = Math.min(BATCH_BYTES, topic.config.maxMessageBytes);
   const packing = { sizeBytesMax, transactional: true, first, timestampOf: () => timestamp };
-  for (let start = 0; start < records.length; ) {
+  for (let start = 0; start < records.length;) {
     const { bytes, end } = packBatch(records, packing, start);
     yield { bytes, records: records.slice(start, end) };
     start = end;

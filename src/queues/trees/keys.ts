@@ -35,7 +35,7 @@ export function writeKey(key: Key, bytes: Uint8Array, view: DataView): number {
 
 export function readKey(view: DataView, start: number, end: number): Key {
   const key: (string | number)[] = [];
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     if (view.getUint8(at++) === TAG.number) {
       const high = view.getInt32(at);
       float.setInt32(0, high & 0x7fff_ffff);

@@ -133,7 +133,7 @@ export class Tree {
   /** Returns the entries from the index `start` up to, but without, the index `end`. */
   slice(start: number, end: number, only?: 'keys'): Entry[] {
     const entries: Entry[] = [];
-    for (let next = Math.max(0, start); next < Math.min(end, this.size); ) {
+    for (let next = Math.max(0, start); next < Math.min(end, this.size);) {
       const leaf = this.#seekIndex(next);
       for (let index = indexes[depth] as number; index < leaf.count && next < end; index++) {
         const at = leaf.valueAt(index);
@@ -153,7 +153,7 @@ export class Tree {
 
   /** Yields the entries from one key on, and before another. The tree may change meanwhile. */
   *walk(from: Key = [], before?: Key, only?: 'keys'): Generator<Entry, undefined> {
-    for (let next = from, count = 1; ; ) {
+    for (let next = from, count = 1; ;) {
       const start = this.rank(next);
       const entries = this.slice(
         start,
@@ -179,7 +179,7 @@ export class Tree {
 
   /** Yields the distinct first parts of the keys. */
   *groups(): Generator<string, undefined> {
-    for (let entry = this.at(0, 'keys'); entry; ) {
+    for (let entry = this.at(0, 'keys'); entry;) {
       const group = entry.key[0] as string;
       yield group;
       entry = this.at(this.rank([group, END]), 'keys');
@@ -194,7 +194,7 @@ export class Tree {
 
   /** Changes every page that has remains of deleted entries. It yields after each leaf, and the tree may change then. */
   *erase(): Generator<undefined> {
-    for (let index = 0; index < this.size; ) {
+    for (let index = 0; index < this.size;) {
       const leaf = this.#seekIndex(index);
       const last = leaf.count - 1;
       const lastKey = readKey(leaf.view, leaf.cellAt(last) + CELL_HEADER_BYTES, leaf.valueAt(last));
@@ -339,7 +339,7 @@ export class Tree {
       pages.delete(path[level] as Page);
       if (level > 0) (path[level - 1] as Page).remove(indexes[level - 1] as number);
     }
-    for (let root = path[0] as Page; !root.isLeaf && root.count === 1; ) {
+    for (let root = path[0] as Page; !root.isLeaf && root.count === 1;) {
       const child = pages.childOf(root, 0);
       pages.delete(root);
       this.#setRoot(child);

@@ -22,7 +22,7 @@ export interface TableView {
 function* keysOf(backend: StoreBackend): Generator<string> {
   // A range costs a full scan in memory, and a cursor on disk does not outlast a write.
   if (backend instanceof MemoryBackend) return yield* backend.keys();
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const keys = backend.range(from, undefined, PAGE_ROWS).map(([key]) => key);
     yield* keys;
     if (keys.length < PAGE_ROWS) return;

@@ -82,7 +82,7 @@ test('the restored log is contiguous and has exactly the selected records, where
           if (offset === selection.endOffset) expect(header.recordCount).toBeGreaterThan(0);
           if ((header.attributes & ATTRIBUTE.control) !== 0) continue;
           expect(header.attributes).toBe(0);
-          for (const cursor = new RecordCursor(batch, header); cursor.next(); )
+          for (const cursor = new RecordCursor(batch, header); cursor.next();)
             restored.push([cursor.offset, cursor.timestamp]);
         }
         const present = records.filter((each) => each.offset >= startOffset);

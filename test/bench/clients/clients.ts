@@ -1,7 +1,7 @@
 /** The clients for Node.js that the benchmarks compare. Each has an adapter file in this directory. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { nodeSince, npmPackage } from '../../compat/client-packages.ts';
+import { npmPackage } from '../../compat/client-packages.ts';
 
 export const CLIENT_NAMES = ['odradek', 'kafkajs', 'platformatic', 'confluent'] as const;
 export type ClientName = (typeof CLIENT_NAMES)[number];
@@ -19,8 +19,7 @@ const DIRECTORIES: Readonly<Record<ClientName, () => string | undefined>> = {
 
 /** Returns the command that runs a script of this directory with a client, or undefined if it cannot be installed. */
 export function clientCommand(name: ClientName, script: string): [string, ...string[]] | undefined {
-  const node = name === 'platformatic' ? nodeSince(22) : process.execPath;
   const directory = DIRECTORIES[name]();
-  if (node === undefined || directory === undefined || !existsSync(directory)) return undefined;
-  return [node, resolve('test/bench/clients', script), name, directory];
+  if (directory === undefined || !existsSync(directory)) return undefined;
+  return [process.execPath, resolve('test/bench/clients', script), name, directory];
 }

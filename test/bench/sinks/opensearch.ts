@@ -48,7 +48,7 @@ async function copyByHand(url: string, client: Odradek, topic: string, records: 
   const consumer = client.consumer({ group: 'search-by-hand', value: json(), autoOffsetReset: 'earliest' });
   consumer.subscribe(topic);
   async function* all(): AsyncGenerator<ConsumerRecord<unknown, unknown>> {
-    for (let read = 0; read < records; )
+    for (let read = 0; read < records;)
       for (const record of await consumer.poll()) {
         read++;
         yield record;

@@ -50,7 +50,7 @@ async function copyByHand(url: string, client: Odradek, topic: string, records: 
     pollRecordsMax: 5_000,
   });
   consumer.subscribe(topic);
-  for (let done = 0; done < records; ) {
+  for (let done = 0; done < records;) {
     const orders = (await consumer.poll()).flatMap(({ value }) => value ?? []);
     if (orders.length === 0) continue;
     const row = (_: unknown, n: number) =>

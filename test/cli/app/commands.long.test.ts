@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../../src/client/node.ts';
-import { node22, nodeSince } from '../../compat/client-packages.ts';
 import { hasPostgres, Postgres } from '../../counterparts/postgres.ts';
 import { installedDependencies, run } from '../../package/support.ts';
 import { root } from '../support/bin.ts';
@@ -28,26 +27,25 @@ function connect(bootstrap: string) {
   return client;
 }
 
-for (const [version, node] of Object.entries({ 20: process.execPath, 22: node22, 24: nodeSince(24) }))
-  test.skipIf(!node).each(['module', 'commonjs'])(
-    `Node.js ${version} loads TypeScript with paths from a project of the type %s`,
-    SLOW,
-    async (type) => {
-      const project = new Project({
-        'api/package.json': JSON.stringify({ type }),
-        'api/tsconfig.json': '{ "compilerOptions": { "paths": { "@/*": ["./lib/*"] } } } // A comment',
-        'api/lib/names.ts': "export enum Topic { Orders = 'orders' }",
-        'api/app.ts': declaration(
-          `.topic(Topic.Orders, { value }).outbox({ topics: ['orders'] })
+test.each(['module', 'commonjs'])(
+  'a command loads TypeScript with paths from a project of the type %s',
+  SLOW,
+  async (type) => {
+    const project = new Project({
+      'api/package.json': JSON.stringify({ type }),
+      'api/tsconfig.json': '{ "compilerOptions": { "paths": { "@/*": ["./lib/*"] } } } // A comment',
+      'api/lib/names.ts': "export enum Topic { Orders = 'orders' }",
+      'api/app.ts': declaration(
+        `.topic(Topic.Orders, { value }).outbox({ topics: ['orders'] })
            .view('counts', ({ orders }, { count }) => orders.groupBy(String).aggregate('n', { n: count() }))`,
-          "import { Topic } from '@/names'; setInterval(() => {}, 1000);",
-        ),
-      }).link();
-      const ended = await project.start(['apply', 'api/app.ts', '--sql'], { node }).ended;
-      expect(ended).toEqual({ status: 0, output: expect.stringContaining('shop_outbox') });
-      expect(ended.output).not.toContain('Warning');
-    },
-  );
+        "import { Topic } from '@/names'; setInterval(() => {}, 1000);",
+      ),
+    }).link();
+    const ended = await project.start(['apply', 'api/app.ts', '--sql']).ended;
+    expect(ended).toEqual({ status: 0, output: expect.stringContaining('shop_outbox') });
+    expect(ended.output).not.toContain('Warning');
+  },
+);
 
 test.each([
   [{}, /NO_FILE.*\n.*odradek init/],

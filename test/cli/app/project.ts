@@ -46,9 +46,9 @@ export class Project {
   }
 
   /** Starts `odradek` in the project. */
-  start(args: readonly string[], { node = process.execPath, home = root, env = {} } = {}) {
+  start(args: readonly string[], { home = root, env = {} } = {}) {
     const options = { cwd: this.directory, env: { ...userEnv, DATABASE_URL: undefined, ...env } };
-    const child = spawn(node, [join(home, 'bin/odradek'), ...args], options);
+    const child = spawn(process.execPath, [join(home, 'bin/odradek'), ...args], options);
     let output = '';
     let seen = 0;
     for (const stream of [child.stdout, child.stderr])

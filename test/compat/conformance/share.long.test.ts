@@ -109,7 +109,7 @@ describe.runIf(hasJava)('share groups', () => {
             const stored: string[] = [];
             const lastPolls: number[] = [];
             const isOver = () => stored.length >= good.length && lastPolls.length >= bad.length;
-            for (const endMs = performance.now() + DRAIN_MS_MAX; !isOver() && performance.now() < endMs; )
+            for (const endMs = performance.now() + DRAIN_MS_MAX; !isOver() && performance.now() < endMs;)
               for (const member of group) {
                 const polled = await member.poll();
                 if (polled.length === 0) continue;

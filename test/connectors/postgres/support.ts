@@ -27,9 +27,11 @@ export async function startProxy(target: number | undefined): Promise<Proxy> {
     proxy.open.add(client.on('error', () => {}).on('close', () => proxy.open.delete(client)));
     if (proxy.target === undefined) return void client.resume();
     const upstream = connect(proxy.target, '127.0.0.1').on('error', () => {});
-    upstream.on('data', (chunk) => proxy.toClient(chunk, client, number));
+    upstream.on('data', (chunk: Buffer) => proxy.toClient(chunk, client, number));
     upstream.on('close', () => proxy.toClient(Buffer.alloc(0), client, number));
-    client.on('data', (chunk) => proxy.toServer(chunk, upstream, number)).on('close', () => upstream.end());
+    client
+      .on('data', (chunk: Buffer) => proxy.toServer(chunk, upstream, number))
+      .on('close', () => upstream.end());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const proxy: Proxy = {

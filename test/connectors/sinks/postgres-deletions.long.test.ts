@@ -37,7 +37,7 @@ describe.skipIf(!hasPostgres)('missed deletions (needs PostgreSQL)', { timeout: 
     await sql(`CREATE TABLE ${topic} (id text PRIMARY KEY)`);
     for (const key of ['ada', 'bob']) await send(key);
     const first = await start();
-    await expect.poll(rows, WAIT).toEqual(['ada', 'bob']);
+    await expect.poll(() => rows(), WAIT).toEqual(['ada', 'bob']);
     await first.stop();
     await whileStopped?.();
     await send('ada', null);
@@ -56,7 +56,7 @@ describe.skipIf(!hasPostgres)('missed deletions (needs PostgreSQL)', { timeout: 
     expect(await rows()).toEqual(['ada', 'bob']);
     await admin.clearMissedDeletions(topic);
     await start();
-    await expect.poll(rows, WAIT).toEqual(['ada', 'bob', 'cy']);
+    await expect.poll(() => rows(), WAIT).toEqual(['ada', 'bob', 'cy']);
   });
 
   test('pause only their partition, and do not concern a new group', async () => {
@@ -74,7 +74,7 @@ describe.skipIf(!hasPostgres)('missed deletions (needs PostgreSQL)', { timeout: 
     await expect.poll(() => rows('rebuilt'), WAIT).toEqual(['bob', 'cy']);
 
     await admin.clearMissedDeletions('paused');
-    await expect.poll(rows, WAIT).toEqual(['ada', 'bob', 'cy']);
+    await expect.poll(() => rows(), WAIT).toEqual(['ada', 'bob', 'cy']);
 
     // A sink that is running notices a report too.
     const partitions = [{ topic: 'paused', partition: 0, offset: 9 }];

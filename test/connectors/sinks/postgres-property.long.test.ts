@@ -120,7 +120,7 @@ function recordOf(codec: Codec, schemaType: SchemaType, given: Parameters<typeof
 }
 
 function* batchesOf<T>(below: Below, items: readonly T[]): Generator<T[]> {
-  for (const rest = [...items]; rest.length > 0; ) yield rest.splice(0, 1 + below(rest.length));
+  for (const rest = [...items]; rest.length > 0;) yield rest.splice(0, 1 + below(rest.length));
 }
 
 /** The documented form within jsonb. */

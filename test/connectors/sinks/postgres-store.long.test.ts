@@ -241,7 +241,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       '{"id":21}',
     );
     const rejected: [number, string][] = [];
-    for (let rest = all; rest.length > 0; ) {
+    for (let rest = all; rest.length > 0;) {
       const written = await store.write(partition, rest);
       for (const { source, reason } of written.rejected ?? []) rejected.push([source.offset, reason]);
       rest = rest.filter(({ offset }) => offset >= written.stored);

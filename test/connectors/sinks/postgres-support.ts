@@ -41,7 +41,7 @@ export class TableWriter {
   /** Writes one batch, and returns the reasons of its rejected records by offset. */
   async writeRecords(records: readonly SinkRecord[]): Promise<Map<number, string>> {
     const reasons = new Map<number, string>();
-    for (let rest = records; rest.length > 0; ) {
+    for (let rest = records; rest.length > 0;) {
       const { stored, rejected = [] } = await this.#store.write(
         { ...partition, topic: rest[0]?.topic ?? '' },
         rest,

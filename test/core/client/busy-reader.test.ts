@@ -17,7 +17,7 @@ async function byLoop(consumer: Reader, handle: (offset: number) => void): Promi
 }
 
 async function byPoll(consumer: Reader, handle: (offset: number) => void): Promise<void> {
-  for (let next = 0; next < RECORDS; ) {
+  for (let next = 0; next < RECORDS;) {
     for (const { offset } of await consumer.poll(1_000)) {
       handle(offset);
       next = offset + 1;
@@ -63,7 +63,7 @@ test('a consumer that blocks for longer than a session on one poll gets smaller 
   const { fake, consumer, run, work } = setUpBusy();
   let handled = 0;
   const read = async () => {
-    for (let next = 0; next < 5_000 && handled < 10_000; ) {
+    for (let next = 0; next < 5_000 && handled < 10_000;) {
       for (const { offset } of await consumer.poll(1_000)) {
         handled += 1;
         work((2 * fake.coordinator.sessionTimeoutMs) / 500);

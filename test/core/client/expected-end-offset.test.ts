@@ -44,7 +44,7 @@ async function count(client: Odradek, times: number): Promise<void> {
   await consumer.assign([to('counter')]);
   const producer = client.producer();
   let last = { value: '0', offset: -1 };
-  for (let counted = 0; counted < times; ) {
+  for (let counted = 0; counted < times;) {
     const value = String(Number(last.value) + 1);
     const expectedEndOffset = last.offset + 1;
     try {

@@ -23,7 +23,7 @@ test('a semi-space grows to 8 MiB, but no further', () => {
   expect(medianMib('')).toBeGreaterThanOrEqual(15);
 });
 
-test('from Node.js 22 on, only a long start grows the young generation', () => {
+test('only a long start grows the young generation', () => {
   const { stdout } = runScript(`
     import { getHeapSpaceStatistics } from 'node:v8';
     import { startWithSmallHeap } from './src/core/platform/process/v8-flags.ts';
@@ -37,5 +37,5 @@ test('from Node.js 22 on, only a long start grows the young generation', () => {
     });
     console.log(JSON.stringify(sizes));`);
   const [short, long] = JSON.parse(stdout);
-  expect(short <= long / 4).toBe(Number.parseInt(process.versions.node, 10) >= 22);
+  expect(short).toBeLessThanOrEqual(long / 4);
 });

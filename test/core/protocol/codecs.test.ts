@@ -172,10 +172,8 @@ test.each(['gzip', 'zstd'] as const)('%s: a higher level compresses better', (na
   }
 });
 
-test('Node.js has a native zstd exactly since 22.15', async () => {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const expected = major > 23 || (major === 23 && minor >= 8) || (major === 22 && minor >= 15);
-  expect((await nativeZstd()) !== undefined).toBe(expected);
+test('Node.js has a native zstd', async () => {
+  expect(await nativeZstd()).toBeDefined();
 });
 
 test('an unknown or unloadable codec is distinguished from corruption', async () => {

@@ -36,7 +36,7 @@ const content = fc
       return state % bound;
     };
     const bytes = new Uint8Array(length);
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       for (let left = 1 + below(literalsMax); left > 0 && at < length; left--)
         bytes[at++] = below(1 + below(alphabet));
       const distance = 1 + below(Math.min(at, distanceMax));

@@ -51,7 +51,7 @@ test('a throttled consumer stays in its group, and speeds up when the quota is r
   consumer.subscribe('t');
   const readAll = async () => {
     const startMs = world.nowMs;
-    for (let read = 0; read < 100; ) read += (await world.settle(consumer.poll(1000))).length;
+    for (let read = 0; read < 100;) read += (await world.settle(consumer.poll(1000))).length;
     return world.nowMs - startMs;
   };
   expect(await readAll()).toBeGreaterThan(2000);

@@ -41,7 +41,7 @@ async function start(quotas: Record<string, number>) {
     const endMs = world.nowMs + RUN_MS;
     const totals = Array.from({ length: connections }, () => ({ bytes: 0 }));
     const loop = async (total: { bytes: number }) => {
-      for (let client = connect(); world.nowMs < endMs; ) {
+      for (let client = connect(); world.nowMs < endMs;) {
         total.bytes += await call(client);
         if (!reconnects) continue;
         client.close();

@@ -25,7 +25,7 @@ async function connect(versionMin: number) {
   const server = createServer((socket) =>
     socket
       .on('error', () => {})
-      .on('data', (frame) => {
+      .on('data', (frame: Buffer) => {
         const { apiKey, apiVersion, correlationId } = decodeKafkaRequestHeader(frame.subarray(4));
         if (apiKey === ApiVersions.key)
           socket.write(Buffer.concat(encodeKafkaResponse(ApiVersions, 0, correlationId, VERSIONS)));

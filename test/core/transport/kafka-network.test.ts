@@ -139,7 +139,7 @@ async function echoServer(
 function dial(port: number) {
   const socket = tcpConnect({ host: '127.0.0.1', port });
   const chunks: Buffer[] = [];
-  socket.on('data', (chunk) => chunks.push(chunk));
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk));
   const closed = new Promise<void>((resolve) => {
     socket.on('error', () => {});
     socket.on('close', () => resolve());

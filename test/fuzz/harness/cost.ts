@@ -69,7 +69,7 @@ const BUSY_MS_MAX = 120_000;
  */
 export async function untilIdle(isOver: () => boolean = () => true): Promise<void> {
   const startMs = cpuMs();
-  for (let idleTicks = 0; idleTicks < (isOver() ? 1 : 20) && cpuMs() - startMs < BUSY_MS_MAX; ) {
+  for (let idleTicks = 0; idleTicks < (isOver() ? 1 : 20) && cpuMs() - startMs < BUSY_MS_MAX;) {
     const [beforeMs, idleMs] = [cpuMs(), performance.nodeTiming.idleTime];
     await sleep(TICK_MS);
     // A process that waits for a core uses no CPU time either, but its event loop is not idle.

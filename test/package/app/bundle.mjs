@@ -21,7 +21,7 @@ const bundlers = {
     const config = {
       mode: 'production',
       entry,
-      target: isBrowser ? 'web' : 'node20',
+      target: isBrowser ? 'web' : 'node26',
       externals: NEST,
       externalsType: module ? 'module' : 'commonjs',
       experiments: { outputModule: module },

@@ -85,7 +85,7 @@ test.each([
     const consumer = client.shareConsumer({ group: 'rows', topics: ['rows'], value: json<number>() });
     const isBad = (value: number | null) => (value as number) % 10 === 7;
     const stored: number[] = [];
-    for (const endMs = world.nowMs + 40_000; world.nowMs < endMs; ) {
+    for (const endMs = world.nowMs + 40_000; world.nowMs < endMs;) {
       const records = await run(consumer.poll());
       const hasFailed = records.some(({ value }) => isBad(value));
       // Meanwhile, the long polls on the other leaders return.

@@ -39,7 +39,7 @@ test('runs skip compacted offsets, and a trimmed batch is valid and has exactly 
     fc.property(cases, ([offsets, wanted]) => {
       const { batch, bytes } = batchOf(offsets);
       const found: number[] = [];
-      for (let offset = 0; offset <= batch.lastOffset; )
+      for (let offset = 0; offset <= batch.lastOffset;)
         for (const run = batch.runAt(offset); offset <= run.lastOffset; offset++)
           if (run.hasRecords) found.push(offset);
       expect(found).toEqual(offsets);

@@ -36,7 +36,7 @@ async function importRelease(commit: string): Promise<Release | undefined> {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
   });
   return await import(outfile);

@@ -202,7 +202,7 @@ export class JournalDrill {
   async #compare(log: PartitionLog, { values, partition }: Model): Promise<void> {
     const { logStartOffset, logEndOffset } = log;
     const found = new Set<number>();
-    for (let from = logStartOffset; from < logEndOffset; ) {
+    for (let from = logStartOffset; from < logEndOffset;) {
       const { records, nextOffset } = await log.read(from, 2 ** 20, logEndOffset);
       for (const { offset, value } of records.flatMap((batch) => decodeRecords(batch))) {
         check(

@@ -50,7 +50,7 @@ export async function checkTieredLog(
 
 async function scan(log: PartitionLog): Promise<Batch[]> {
   const batches: Batch[] = [];
-  for (let offset = log.logStartOffset; offset < log.highWatermark; ) {
+  for (let offset = log.logStartOffset; offset < log.highWatermark;) {
     const { records, nextOffset } = await log.read(offset, READ_BYTES, log.highWatermark);
     if (nextOffset <= offset) throw new Error(`${log.name} cannot be read at ${offset}`);
     for (const bytes of records.flatMap(splitBatches)) batches.push({ ...readBatchHeader(bytes), bytes });

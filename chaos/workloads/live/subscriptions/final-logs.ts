@@ -26,7 +26,7 @@ export function readFinalLogs({ cluster, image }: WorkloadContext, topic: string
 async function readLog(log: PartitionLog): Promise<FinalLog> {
   const endOffset = log.highWatermark;
   const batches: Uint8Array[] = [];
-  for (let offset = log.logStartOffset; offset < endOffset; ) {
+  for (let offset = log.logStartOffset; offset < endOffset;) {
     const { records, nextOffset } = await log.read(offset, READ_BYTES, endOffset);
     batches.push(...records.flatMap(splitBatches));
     offset = nextOffset;

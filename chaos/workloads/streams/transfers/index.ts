@@ -116,7 +116,7 @@ class Transfers implements Workload {
     this.#startInstances();
     this.#watchTotal().catch((error: unknown) => this.#context.recorder.unexpected.push(error as Error));
     for (const topic of Object.values(TABLES)) this.#progress.track(topic, new Array(PARTITIONS).fill(0));
-    for (const rows = this.#bank.snapshot(); rows.length > 0; ) {
+    for (const rows = this.#bank.snapshot(); rows.length > 0;) {
       await this.#write(rows.splice(0, SNAPSHOT_ROWS_PER_STEP), true);
       await this.#publish(true);
     }

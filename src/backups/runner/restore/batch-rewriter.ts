@@ -89,7 +89,7 @@ export class BatchRewriter {
 
   /** Adds verified batches, and modifies them in place. Their compressors must be loaded. */
   add(batches: Uint8Array, aborted: TransactionRanges): void {
-    for (let position = 0; position < batches.length; ) {
+    for (let position = 0; position < batches.length;) {
       const header = readBatchHeader(batches, position);
       this.#addBatch(batches.subarray(position, position + header.sizeBytes), header, aborted);
       this.#fromOffset = Math.max(this.#fromOffset, lastOffsetOf(header) + 1);
@@ -131,7 +131,7 @@ export class BatchRewriter {
     }
     if (baseOffset < this.#fromOffset || lastOffset >= endOffset) {
       this.#packer.coverTo(firstOffset);
-      for (const cursor = new RecordCursor(batch, header); cursor.next(); )
+      for (const cursor = new RecordCursor(batch, header); cursor.next();)
         if (cursor.offset >= firstOffset && cursor.offset < endOffset) this.#packer.add(cursor, -1);
       return;
     }

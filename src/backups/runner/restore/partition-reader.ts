@@ -87,7 +87,7 @@ async function* readSegment(
   const blocks = footer.blocks.filter(
     (block) => block.endOffset > range.baseOffset && block.baseOffset < range.endOffset,
   );
-  for (let next = 0; next < blocks.length; ) {
+  for (let next = 0; next < blocks.length;) {
     try {
       const rest = { ...footer, blocks: blocks.slice(next) };
       for await (const batches of readSegmentObject(store, segment, { footer: rest, signal })) {

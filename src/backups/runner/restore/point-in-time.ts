@@ -183,7 +183,7 @@ export class PointInTime {
   #count(batch: Uint8Array, header: RecordBatchHeader, endOffset: number): number {
     if (header.baseOffset >= this.#nextOffset && lastOffsetOf(header) < endOffset) return header.recordCount;
     let records = 0;
-    for (const cursor = new RecordCursor(batch, header); cursor.next(); )
+    for (const cursor = new RecordCursor(batch, header); cursor.next();)
       if (cursor.offset >= this.#nextOffset && cursor.offset < endOffset) records++;
     return records;
   }

@@ -119,7 +119,7 @@ function runsOf(bytes: Uint8Array, width: number, count: number): Uint32Array {
       value |= (((bytes[at >>> 3] as number) >> (at & 7)) & 1) << bit;
     return value;
   };
-  for (let at = 0; at < count && width > 0; ) {
+  for (let at = 0; at < count && width > 0;) {
     if (reader.offset >= bytes.length) throw new Error('a page is truncated');
     const header = readVarInt(reader);
     const [isPacked, length, start] = [(header & 1) === 1, header >>> 1, 8 * reader.offset];

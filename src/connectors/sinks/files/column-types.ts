@@ -1,6 +1,6 @@
 /** Defines the Parquet column types, and maps schema types to them. */
 
-import type { SchemaElement } from 'hyparquet';
+import type { SchemaElement } from 'hyparquet-writer';
 import type { TimeUnit } from '../../../values/times.ts';
 import { type RecordType, type Type, withoutNull } from '../../../values/type.ts';
 
@@ -21,9 +21,7 @@ export type LeafType =
   | { readonly kind: 'time' | 'timestamp' | 'local-timestamp'; readonly unit: TimeUnit };
 
 export type ColumnType =
-  | LeafType
-  | { readonly kind: 'list' | 'map'; readonly items: ColumnType }
-  | StructType;
+  LeafType | { readonly kind: 'list' | 'map'; readonly items: ColumnType } | StructType;
 
 export interface StructType {
   readonly kind: 'struct';

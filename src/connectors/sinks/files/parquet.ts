@@ -89,7 +89,7 @@ function framed(rows: readonly Spooled[]): Buffer {
 async function* groupsIn(spool: ScratchFile, rowsMax: number): AsyncGenerator<Spooled[1][]> {
   let group: Spooled[1][] = [];
   let groupBytes = 0;
-  for (let at = 0; at < spool.bytes; ) {
+  for (let at = 0; at < spool.bytes;) {
     const length = (await spool.readAt(at, LENGTH_BYTES)).readUInt32LE();
     for (const [bytes, cells] of deserialize(await spool.readAt(at + LENGTH_BYTES, length)) as Spooled[]) {
       group.push(cells);

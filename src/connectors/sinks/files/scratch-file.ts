@@ -45,7 +45,7 @@ export class ScratchFile {
   async append(chunk: Uint8Array): Promise<void> {
     this.#digest.update(chunk);
     await attempt(async () => {
-      for (let written = 0; written < chunk.length; )
+      for (let written = 0; written < chunk.length;)
         written += (await this.#handle.write(chunk, written, chunk.length - written, this.#bytes + written))
           .bytesWritten;
     });

@@ -283,7 +283,7 @@ export class Tables {
   /** Loads the given types, and all types nested in them, from the catalog. */
   async #types(oids: readonly string[]): Promise<Map<string, CatalogType>> {
     const catalog = new Map<string, CatalogType>();
-    for (let wanted = oids; wanted.length > 0; ) {
+    for (let wanted = oids; wanted.length > 0;) {
       const types = await this.#database.queryCatalog<CatalogType & { readonly oid: string }>(
         typesQuery(wanted),
       );

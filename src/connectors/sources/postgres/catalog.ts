@@ -81,7 +81,7 @@ export async function readTypes(
   columns: readonly Column[],
 ): Promise<Map<number, DataType>> {
   const types = new Map<number, DataType>();
-  for (let wanted = columns.map(({ type }) => type); wanted.length > 0; ) {
+  for (let wanted = columns.map(({ type }) => type); wanted.length > 0;) {
     const found = await database.objects<DataType & { readonly oid: number }>(
       `SELECT oid::int8, CASE WHEN typnamespace = 'pg_catalog'::regnamespace THEN typname ELSE '' END AS name,
         typname = 'citext' AS "isCaseless", typbasetype::int8 AS base, typdelim AS delimiter,

@@ -55,9 +55,7 @@ export interface LogicalMessage {
 }
 
 export type Change =
-  | RowChange
-  | LogicalMessage
-  | { readonly tag: 'truncate'; readonly oids: readonly number[] };
+  RowChange | LogicalMessage | { readonly tag: 'truncate'; readonly oids: readonly number[] };
 
 export type StreamMessage =
   | Begin

@@ -86,7 +86,7 @@ export async function deliver(session: Session, recovered: OutboxState): Promise
   let state = recovered;
   let since: Cursor | undefined;
   let [fullScanMs, cleanupMs] = [0, 0];
-  for (let waitMs = 0; ; ) {
+  for (let waitMs = 0; ;) {
     signal.throwIfAborted();
     await session.report();
     const nowMs = nodeClock.monotonicMs();

@@ -151,7 +151,7 @@ export class OutboxRows {
 
   /** Yields the rows that were marked after a time, in batches. */
   async *markedAfter(micros: number): AsyncGenerator<MarkedRow[]> {
-    for (let after = [`${micros}`, `${ID_MAX}`]; ; ) {
+    for (let after = [`${micros}`, `${ID_MAX}`]; ;) {
       const tuples = await this.#database.rows(
         `SELECT ${IDENTITY}, ${microsOf('delivered_at')} FROM ${this.#name}
         WHERE (delivered_at, id) > (${timeOf('$1')}, $2) ORDER BY delivered_at, id LIMIT ${BATCH_ROWS_MAX}`,

@@ -28,10 +28,7 @@ export function configText<T>(value: T): Exclude<T, number | boolean> | string {
 }
 
 export type ConfigResource =
-  | TopicConfigResource
-  | BrokerConfigResource
-  | BrokerLoggerResource
-  | GroupConfigResource;
+  TopicConfigResource | BrokerConfigResource | BrokerLoggerResource | GroupConfigResource;
 
 export function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
   if ('topic' in of) return { resourceType: TOPIC_RESOURCE, resourceName: of.topic };

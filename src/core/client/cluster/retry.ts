@@ -39,7 +39,7 @@ export async function retryUntil<T>(
 ): Promise<T> {
   const { runtime } = client;
   const isAbandoned = signal && (() => signal.aborted);
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     if (client.closed) throw closedError('client');
     throwIfAborted(signal);
     try {

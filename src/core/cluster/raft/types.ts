@@ -309,13 +309,7 @@ export type Effect =
   | { readonly kind: 'note'; readonly fields: object; readonly message: string };
 
 export type Role =
-  | 'follower'
-  | 'prospective'
-  | 'candidate'
-  | 'leader'
-  | 'observer'
-  | 'resigned'
-  | 'unattached';
+  'follower' | 'prospective' | 'candidate' | 'leader' | 'observer' | 'resigned' | 'unattached';
 
 /**
  * How far a node's log can be relied on in an election. Raft assumes that a disk keeps what it has synced, but a

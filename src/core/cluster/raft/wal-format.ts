@@ -164,7 +164,7 @@ export function decodeFrame(
   const body = isMarked ? withoutMarks(frame, position) : frame.subarray(FRAME_HEADER_BYTES);
   const bodyView = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const records: WalRecord[] = [];
-  for (let at = 0; at < body.length && !(isMarked && body[at] === 0); ) {
+  for (let at = 0; at < body.length && !(isMarked && body[at] === 0);) {
     const record = readRecord(body, bodyView, at, body.length);
     if (!record) return undefined;
     records.push(record.record);

@@ -49,7 +49,7 @@ class BlockingFile implements DiskFile {
     return runSync(this.#path, () => {
       let at = position;
       for (const part of parts)
-        for (let done = 0; done < part.length; ) {
+        for (let done = 0; done < part.length;) {
           const count = writeSync(this.#descriptor, part, done, part.length - done, at);
           done += count;
           at += count;

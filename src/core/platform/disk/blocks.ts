@@ -41,7 +41,7 @@ export interface Hole {
  */
 export function holesIn(bytes: Uint8Array, filePosition: number): Hole[] {
   const holes: Hole[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const end = Math.min(bytes.length, start + SECTOR_BYTES - ((filePosition + start) % SECTOR_BYTES));
     let at = start;
     while (at < end && bytes[at] === 0) at++;

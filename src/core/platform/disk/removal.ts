@@ -70,7 +70,7 @@ async function shrink(path: string, file: FileHandle): Promise<void> {
   // Do not truncate a file that still has a name: the removal failed, or a backup holds a hard link to it.
   if (nlink > 0) return;
   const removedMs = performance.now();
-  for (let left = size - STEP_BYTES; left > 0; ) {
+  for (let left = size - STEP_BYTES; left > 0;) {
     await new Promise((resolve) => setTimeout(resolve, STEP_DELAY_MS).unref());
     // A read that started before the file was unlinked may still be running. Wait for it, since truncating
     // now could remove the data that it is reading.

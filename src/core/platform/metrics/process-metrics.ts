@@ -1,4 +1,4 @@
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { nodeDisk } from '../disk/node-disk.ts';
 import type { DiskSpace, Meter } from '../ports.ts';
 import { packageVersion } from '../process/package.ts';
@@ -60,7 +60,7 @@ const NANOSECONDS_PER_SECOND = 1e9;
 const PERCENTILES = [50, 90, 99];
 
 /** The event loop delay monitor. All nodes in this process share it, since they share the event loop. */
-let loopDelay: IntervalHistogram | undefined;
+let loopDelay: ELDHistogram | undefined;
 
 /** Registers the process metrics, which are collected at scrape time. */
 export function measureProcess(meter: Meter): void {

@@ -22,12 +22,11 @@ export function collectLessOften(): void {
  * they cause few collections. Twice the growth would cost about 18 MB under a light load.
  *
  * The young generation keeps its initial size during a short start, because most objects of a start survive, which
- * would grow it. The initial size of Node.js 20 is too small for that. Call the result when the start ends: it
- * restores the flags for the code cache.
+ * would grow it. Call the result when the start ends: it restores
+ * the flags for the code cache.
  */
 export function startWithSmallHeap(): () => void {
   setFlagsFromString('--heap-growing-percent=50');
-  if (Number.parseInt(process.versions.v8, 10) < 12) return () => {};
   setYoungGrowth(false);
   const timer = setTimeout(() => setYoungGrowth(true), SHORT_START_MS).unref();
   return () => {
@@ -37,8 +36,8 @@ export function startWithSmallHeap(): () => void {
 }
 
 /**
- * Stops the growth of a semi-space at about 8 MiB. V8 accepts `--max-semi-space-size` only on the command line, and on
- * Node.js 24 even a light load would grow the young generation to 128 MiB. A long synchronous task can still exceed it.
+ * Stops the growth of a semi-space at about 8 MiB. V8 accepts `--max-semi-space-size` only on the command line, and
+ * even a light load would grow the young generation to 128 MiB. A long synchronous task can still exceed it.
  */
 export function limitYoungGeneration(): void {
   if (process.versions.bun) return;
@@ -61,22 +60,10 @@ function setYoungGrowth(mayGrow: boolean): void {
  * them the optimized code, which makes the next requests about a quarter slower. In exchange, garbage stays in
  * memory until the next regular collection.
  *
- * `--no-memory-reducer` has no effect at run time. Node.js 20 can only postpone the reducer, and only before the
- * heap has grown.
+ * `--no-memory-reducer` has no effect at run time.
  */
 export function stayOptimized(): void {
-  const hasCount = Number.parseInt(process.versions.v8, 10) >= 12;
-  setFlagsFromString(
-    hasCount ? '--memory-reducer-gc-count=0' : `--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`,
-  );
-}
-
-/**
- * Optimizes a function after a sixth of the usual work. Node.js 20 has no mid-tier compiler and waits for thousands of
- * calls, which takes minutes for code that runs once per batched request. Until then a request costs up to twice the CPU time.
- */
-export function optimizeSooner(): void {
-  if (Number.parseInt(process.versions.v8, 10) < 12) setFlagsFromString('--interrupt-budget=12000');
+  setFlagsFromString('--memory-reducer-gc-count=0');
 }
 
 /**

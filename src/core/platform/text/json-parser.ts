@@ -4,12 +4,7 @@ import { createScanner, type JSONScanner } from 'jsonc-parser';
 
 /** Parsed JSON whose numbers have the type `N`. */
 export type JsonTree<N> =
-  | null
-  | boolean
-  | string
-  | N
-  | readonly JsonTree<N>[]
-  | ReadonlyMap<string, JsonTree<N>>;
+  null | boolean | string | N | readonly JsonTree<N>[] | ReadonlyMap<string, JsonTree<N>>;
 
 /** The choices that RFC 8259 leaves to the reader, and the reader's errors. */
 export interface JsonDialect<N> {

@@ -22,7 +22,7 @@ export function diffLines(before: string, after: string): DiffLine[] {
       row[j] = old[i] === next[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
     }
   const lines: DiffLine[] = [];
-  for (let i = 0, j = 0; i < old.length || j < next.length; ) {
+  for (let i = 0, j = 0; i < old.length || j < next.length;) {
     if (i < old.length && j < next.length && old[i] === next[j]) {
       lines.push({ kind: 'same', text: old[i++] as string });
       j++;

@@ -13,7 +13,7 @@ export const nextTick = unfaked('nextTick', tick);
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 export const nodeTimers: Timers = {
-  // Node.js 24 warns of a negative delay.
+  // Node.js warns of a negative delay.
   set: (delayMs, fn) => ({ timer: setTimeout(fn, Math.max(0, Math.min(delayMs, DELAY_MS_MAX))) }),
   clear: ({ timer }) => clearTimeout(timer as NodeJS.Timeout),
   soon: (fn) => {

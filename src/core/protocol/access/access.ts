@@ -115,8 +115,7 @@ export type Access = 'everybody' | readonly Rule[];
 
 /** `Access` with field paths type-checked against the API's request and response. */
 export type AccessTo<Request, Response> =
-  | 'everybody'
-  | readonly Rule<Complete<Request>, Path<Complete<Request>>, Path<Complete<Response>>>[];
+  'everybody' | readonly Rule<Complete<Request>, Path<Complete<Request>>, Path<Complete<Response>>>[];
 
 /** The access rules of the APIs that change configs. */
 export const ALTERING_CONFIGS = [

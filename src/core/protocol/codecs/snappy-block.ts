@@ -162,7 +162,7 @@ function writeLiteral(input: Uint8Array, start: number, end: number, out: Uint8A
 
 function writeCopy(out: Uint8Array, from: number, offset: number, length: number): number {
   let at = from;
-  for (let left = length; left > 0; ) {
+  for (let left = length; left > 0;) {
     const count = Math.min(left, COPY_BYTES_MAX);
     out[at++] = ((count - 1) << 2) | 2;
     out[at++] = offset & 0xff;

@@ -131,7 +131,7 @@ export class ZstdDecoder {
   }
 
   #decodeBlocks(bytes: Uint8Array, blocksStart: number): void {
-    for (let at = blocksStart; ; ) {
+    for (let at = blocksStart; ;) {
       const { kind, size, start, end, isLast } = readBlockHeader(bytes, at);
       if (kind === BLOCK.compressed) {
         this.#block.set(bytes.subarray(start, end), MARGIN_BYTES);
@@ -297,7 +297,7 @@ function copyMatch(out: Uint8Array, from: number, start: number, end: number): v
     for (let i = 0; start + i < end; i++) out[start + i] = out[from + i] as number;
     return;
   }
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const length = Math.min(at - from, end - at);
     out.copyWithin(at, from, from + length);
     at += length;

@@ -75,7 +75,7 @@ export class FseTable {
     if (log > logMax) throw malformed('an FSE table that is too large');
     const counts: number[] = [];
     let position = start * 8 + 4;
-    for (let left = 1 << log; left > 0; ) {
+    for (let left = 1 << log; left > 0;) {
       const width = highestBit(left + 1) + 1;
       const shortValues = (1 << width) - 1 - (left + 1);
       let value = bitsAt(view, position, width - 1);

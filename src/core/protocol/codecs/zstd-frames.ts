@@ -88,7 +88,7 @@ function walkBlocks(
   let at = start;
   let bytesBound = 0;
   let bytesMin = 0;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const block = readBlockHeader(bytes, at);
     const { kind, size } = block;
     isLast = block.isLast;

@@ -220,7 +220,7 @@ function records(path: string, length: LengthCode): Content {
  */
 function joinAdjacent(runs: readonly Uint8Array[]): Uint8Array[] {
   const joined: Uint8Array[] = [];
-  for (let index = 0; index < runs.length; ) {
+  for (let index = 0; index < runs.length;) {
     const first = runs[index++] as Uint8Array;
     const { buffer, byteOffset } = first;
     let { length } = first;

@@ -61,14 +61,14 @@ export class PartsReader {
   /** Skips `length` bytes. Throws a `ProtocolError` if fewer remain. */
   skip(length: number): void {
     this.#claim(length);
-    for (let left = length; left > 0; ) left -= this.#advance(left);
+    for (let left = length; left > 0;) left -= this.#advance(left);
   }
 
   /** Continues the CRC-32C `before` over the next `length` bytes. Throws if fewer remain. */
   checksum(length: number, before = 0): number {
     this.#claim(length);
     let sum = before;
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       const count = this.#advance(left);
       const part = this.#parts[this.#index] as Uint8Array;
       sum = crc32c(part, this.#position - count, this.#position, sum);

@@ -4,7 +4,7 @@ import { registerTwin } from '../../platform/process/twin-classes.ts';
 import { adviceFor } from './error-advice.ts';
 import { ERROR_TABLE, type ErrorAction, type ErrorName, type ErrorRow } from './error-table.ts';
 
-export type { ErrorAction, ErrorName } from './error-table.ts';
+export type { ErrorName } from './error-table.ts';
 
 export interface ErrorDefinition extends ErrorRow {
   readonly name: ErrorName;

@@ -200,7 +200,7 @@ export function evenLeaders(
     if (leads.has(id)) leads.set(id, count(id) + change);
   };
   for (const { replicas } of counted) add(replicas[0] ?? -1, 1);
-  for (let isEven = false; !isEven; ) {
+  for (let isEven = false; !isEven;) {
     isEven = true;
     for (const planned of counted.filter(mayChange)) {
       const { replicas } = planned;

@@ -23,14 +23,7 @@ export type ClusterOperationKind = ClusterOperationGoal['kind'] | 'replace' | 'r
 
 /** The step that an operation has reached. `done` and `cancelled` are final. */
 export type ClusterOperationState =
-  | 'planning'
-  | 'voters'
-  | 'configuring'
-  | 'copying'
-  | 'stopping'
-  | 'cancelling'
-  | 'done'
-  | 'cancelled';
+  'planning' | 'voters' | 'configuring' | 'copying' | 'stopping' | 'cancelling' | 'done' | 'cancelled';
 
 /** Why an operation stands still. It continues by itself once the cause is gone. */
 export interface ClusterOperationObstacle {

@@ -51,7 +51,7 @@ export class DirectoryStore implements ObjectStore {
     const write = async (chunks: Uint8Array[], position: number): Promise<void> =>
       withFile(temporary, 'r+', async (file) => {
         const bytes = Buffer.concat(chunks);
-        for (let at = 0; at < bytes.length; )
+        for (let at = 0; at < bytes.length;)
           at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten;
         // The kernel may forget a failed write once the file is closed, so a final sync would not be enough.
         await file.datasync();
@@ -86,7 +86,7 @@ export class DirectoryStore implements ObjectStore {
       const { size } = await file.stat();
       const { position, length } = range ?? { position: 0, length: size };
       const bytes = new Uint8Array(Math.max(0, Math.min(length, size - position)));
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const { bytesRead } = await file.read(bytes, at, bytes.length - at, position + at);
         if (bytesRead === 0) return bytes.subarray(0, at);
         at += bytesRead;

@@ -322,7 +322,7 @@ async function* partsOf(body: ObjectBody): AsyncGenerator<Part> {
     return part;
   };
   for await (const chunk of body instanceof Uint8Array ? [body] : body) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (size === PART_BYTES) yield finish(false);
       const piece = chunk.subarray(at, at + PART_BYTES - size);
       pieces.push(piece);

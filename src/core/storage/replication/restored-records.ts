@@ -55,7 +55,7 @@ export function skippingBatches(baseOffset: number, endOffset: number): Uint8Arr
 /** Validates the headers of a run, sets its leader epoch, and returns the offset at which it ends. */
 function stampRun(run: Uint8Array, startOffset: number, leaderEpoch: number): number {
   let offset = startOffset;
-  for (let position = 0; position < run.length; ) {
+  for (let position = 0; position < run.length;) {
     const header = readBatchHeader(run, position);
     const { baseOffset, attributes, producerId, sizeBytes } = header;
     if (baseOffset !== offset)

@@ -194,7 +194,7 @@ export class RemoteLog implements RemoteTier {
     const { topicId, partition } = this;
     const deadlineMs = clock.monotonicMs() + COMMIT_TIMEOUT_MS;
     const done = this.#lastCommit.then(async () => {
-      for (let problem = 'earlier changes are still waiting'; ; ) {
+      for (let problem = 'earlier changes are still waiting'; ;) {
         if (!this.isLedIn(leaderEpoch))
           throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'this node no longer leads the tiered partition');
         const { state } = this;

@@ -152,7 +152,7 @@ export class Upload {
     }
     const source = segmentRefOf(prefix, entry);
     async function* runs(): AsyncGenerator<Uint8Array> {
-      for (let offset = startOffset; offset < entry.endOffset; ) {
+      for (let offset = startOffset; offset < entry.endOffset;) {
         const { records, nextOffset } = await reader.read(source, offset, READ_BYTES, entry.endOffset);
         const run = copyOf(await startingAt(offset, records));
         await resources.throttle(run.length);
@@ -176,7 +176,7 @@ export class Upload {
     const { log, remote, leaderEpoch } = this.#led;
     const targetBytes = objectBytesOf(log);
     let bytes = 0;
-    for (let offset = this.#before.endOffset; offset < endOffset && bytes < targetBytes; ) {
+    for (let offset = this.#before.endOffset; offset < endOffset && bytes < targetBytes;) {
       if (!remote.isLedIn(leaderEpoch)) throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the leader changed');
       const { records, nextOffset } = await log.read(
         offset,

@@ -28,8 +28,7 @@ interface KnownRoute<Route> {
 
 /** The route of a request, or else the methods that its path allows. Without any, the path is unknown. */
 type Match<Route> =
-  | { readonly route: Route; readonly params: HttpCall['params'] }
-  | { readonly allowed: string[] };
+  { readonly route: Route; readonly params: HttpCall['params'] } | { readonly allowed: string[] };
 
 const NO_BODY = new Uint8Array(0);
 

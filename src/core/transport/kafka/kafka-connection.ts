@@ -80,7 +80,7 @@ export class KafkaConnection implements Connection {
   /** Sets the callbacks; messages are delivered from now on. */
   attach(handlers: ConnectionHandlers): void {
     this.#handlers = handlers;
-    this.#socket.on('data', (chunk) => this.#received(chunk));
+    this.#socket.on('data', (chunk: Buffer) => this.#received(chunk));
     this.#socket.on('drain', () => {
       if (!this.#closing) handlers.onDrain?.();
     });

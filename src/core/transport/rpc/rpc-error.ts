@@ -13,12 +13,7 @@ import { int16, string, struct } from '../../protocol/schema.ts';
  * - `abandoned`: the caller gave up while the request was queued, so it was not sent.
  */
 export type RpcErrorCode =
-  | 'disconnected'
-  | 'timeout'
-  | 'unsupported-version'
-  | 'overloaded'
-  | 'closed'
-  | 'abandoned';
+  'disconnected' | 'timeout' | 'unsupported-version' | 'overloaded' | 'closed' | 'abandoned';
 
 /** A transport-level failure of a call. Errors returned by the server are `KafkaError`s instead. */
 export class RpcError extends Error {

@@ -71,7 +71,7 @@ function parseVersion2(start: Buffer): ProxyHeader | undefined {
 /** Each field has a type of one byte, a length of two, and a value. */
 function mentionsTls(fields: Buffer): boolean {
   let isEncrypted = false;
-  for (let at = 0; at < fields.length; ) {
+  for (let at = 0; at < fields.length;) {
     const end = at + 3 + (at + 3 <= fields.length ? fields.readUInt16BE(at + 1) : 0);
     if (end > fields.length) throw new ProtocolError('the PROXY protocol header has a truncated field');
     if (fields[at] === PP2_TYPE_SSL && end > at + 3)

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/messages/standby.ts';
 import type { RemoteCluster } from '../remote-cluster.ts';
 
-export type { CutPosition, HeldCut } from '../../protocol/messages/standby.ts';
+export type { HeldCut } from '../../protocol/messages/standby.ts';
 
 /** Returns the held cut, or undefined if the mirror keeps no standby. */
 export async function describeHeldCut(target: RemoteCluster, mirror: string): Promise<HeldCut | undefined> {

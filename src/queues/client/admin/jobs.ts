@@ -133,7 +133,7 @@ export async function* jobsIn(
   wanted: ListJobsOptions['state'] | ((range: ListedShareRange) => boolean),
 ): AsyncGenerator<ListedJob> {
   const state = typeof wanted === 'function' ? undefined : wanted;
-  for (let offset = fromOffset, hasMore = true; hasMore; ) {
+  for (let offset = fromOffset, hasMore = true; hasMore;) {
     const listed = await rangesOf(calls, queue, of, offset, state, SHARE_RANGES_PER_REQUEST_MAX);
     const ranges = typeof wanted === 'function' ? listed.filter(wanted) : listed;
     const rangeFrom = (at: number) => ranges[firstIndex(ranges, ({ lastOffset }) => lastOffset >= at)];

@@ -51,7 +51,7 @@ export async function* batchesOf<Job>(
   limit = 1_000,
 ): AsyncGenerator<readonly Job[]> {
   let from: string | undefined;
-  for (let left = countMax; left > 0; ) {
+  for (let left = countMax; left > 0;) {
     const { jobs, next } = await pages(limit, from);
     if (jobs.length > 0) yield jobs.slice(0, left);
     if (next === undefined) return;
@@ -62,7 +62,7 @@ export async function* batchesOf<Job>(
 
 /** Yields slices of at most `room()` jobs, so that further jobs replace those that a removal had to leave. */
 export function* inSlices<Job>(jobs: readonly Job[], room = () => jobs.length): Generator<Job[]> {
-  for (let at = 0; at < jobs.length && room() > 0; ) {
+  for (let at = 0; at < jobs.length && room() > 0;) {
     const slice = jobs.slice(at, at + Math.ceil(room()));
     at += slice.length;
     yield slice;

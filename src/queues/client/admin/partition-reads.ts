@@ -106,7 +106,7 @@ export async function* readCommitted(
   end: number,
   skip: (offset: number) => number,
 ): AsyncGenerator<RecordData> {
-  for (let offset = skip(0); offset < end; ) {
+  for (let offset = skip(0); offset < end;) {
     const fetched = await atLeader(calls, of, (leaderId, { leaderEpoch }, topicId) =>
       fetchAt(calls, { ...of, topicId }, offset, leaderId, leaderEpoch),
     );

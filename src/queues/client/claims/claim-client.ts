@@ -245,7 +245,7 @@ export class ClaimSession {
   ): Promise<JobQueryResults[Name]> {
     const first = await this.query(name, args);
     const items: unknown[] = first.items;
-    for (let { rest }: Page<unknown> = first; rest; ) {
+    for (let { rest }: Page<unknown> = first; rest;) {
       const page: Page<unknown> = await this.query(name, { ...args, ...rest });
       for (const item of page.items) items.push(item);
       rest = page.rest;

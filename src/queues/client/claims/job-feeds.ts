@@ -87,7 +87,7 @@ export async function* followEvents(
   try {
     if (signal?.aborted) throw abortedError(signal);
     await abortable(Promise.resolve(prepare()), stop.signal);
-    for (let { after } = options; !closing.aborted; ) {
+    for (let { after } = options; !closing.aborted;) {
       const page = await session
         .wait('events', { after }, JOB_CALL_LIMITS.waitMs, stop.signal)
         .catch((error) => (isRetriable(error) && !isUnknownTopic(error) ? null : Promise.reject(error)));

@@ -250,7 +250,7 @@ export class JobRecords<V, R> {
     // Other calls share the redrive, so the end of this one must not fail it.
     const isCurrent = async () =>
       (!job || (await this.#tracked.topicOf().isUnchanged(job.status))) && !this.#calls.signal?.aborted;
-    for (const endMs = clock.monotonicMs() + LETTER_WAIT_MS; state === 'failed'; ) {
+    for (const endMs = clock.monotonicMs() + LETTER_WAIT_MS; state === 'failed';) {
       const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
       const isPending =
         isLast && job && tracking?.isDead && (await awaitsDeadLetter(this.#calls, job.status));
@@ -479,7 +479,7 @@ export class JobRecords<V, R> {
     let lastFinishedAt = 0;
     const beforeMs = this.#queue.cluster.runtime.clock.wallMs() - olderThanMs;
     const tokens = new Map<string, Set<string>>();
-    for (let from: string | null | undefined = null; from !== undefined; ) {
+    for (let from: string | null | undefined = null; from !== undefined;) {
       const page = await this.#topic.list({
         state: 'failed',
         limit: JOBS_LISTED_MAX,

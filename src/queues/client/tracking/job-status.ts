@@ -2,14 +2,7 @@
 
 /** The state of a tracked job. `completed`, `failed` and `cancelled` are final. */
 export type JobState =
-  | 'waiting'
-  | 'delayed'
-  | 'waiting-children'
-  | 'running'
-  | 'retrying'
-  | 'completed'
-  | 'failed'
-  | 'cancelled';
+  'waiting' | 'delayed' | 'waiting-children' | 'running' | 'retrying' | 'completed' | 'failed' | 'cancelled';
 
 /**
  * The status of a tracked job. It is also the JSON value of the job's key in the topic `<queue>.status`, so a page

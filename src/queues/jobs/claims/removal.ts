@@ -108,7 +108,7 @@ export function* jobsUntil(store: ClaimStore, list: JobListName, untilMs: number
     return;
   }
   const { ages } = store.rows.indexes;
-  for (let start = ages.rank([list]); ; ) {
+  for (let start = ages.rank([list]); ;) {
     const oldest = ages.slice(start, Math.min(start + SORTED_MAX, ages.rank([list, untilMs, END])));
     const last = oldest.at(-1);
     if (!last) return;

@@ -138,7 +138,7 @@ async function readKeys(
     if (keys.has(offset) || offset < log.logStartOffset) continue;
     try {
       const [batch] = await readBatches(log, offset, 1, rules);
-      for (const cursor = batch?.cursor(); cursor?.next(); ) {
+      for (const cursor = batch?.cursor(); cursor?.next();) {
         if (!wanted.has(cursor.offset)) continue;
         const { bytes, keyStart, keyEnd } = cursor;
         keys.set(

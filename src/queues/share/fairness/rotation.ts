@@ -90,7 +90,7 @@ export class Rotation {
     const again = new RankHeap<KeyLine>();
     let hasServed = false;
     let newcomers = this.#newcomers.length;
-    for (let wasNewcomer = this.#wasNewcomerLast, count = 0; count >= 0; ) {
+    for (let wasNewcomer = this.#wasNewcomerLast, count = 0; count >= 0;) {
       if (!wasNewcomer && newcomers > 0) {
         const line = this.#newcomers[--newcomers] as KeyLine;
         count = serve(line);

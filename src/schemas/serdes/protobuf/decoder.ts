@@ -187,7 +187,7 @@ function named({ symbols }: Slot, value: Scalar): Scalar {
 
 /** Reads a proto2 group and returns its encoded fields, without the end tag. */
 function groupIn(reader: BinaryReader, bytes: Uint8Array, { desc }: Slot): Uint8Array {
-  for (const start = reader.pos; ; ) {
+  for (const start = reader.pos; ;) {
     const end = reader.pos;
     const [number, wireType] = reader.tag();
     if (wireType === WireType.EndGroup && number === desc.number) return bytes.subarray(start, end);

@@ -118,7 +118,7 @@ export class Table {
       const keepsTombstones = inputs[0] !== this.#runs[0];
       let output: Run | undefined;
       try {
-        for (credit.length = length; credit.length > 0 && !output; ) {
+        for (credit.length = length; credit.length > 0 && !output;) {
           const line = next();
           if (line === undefined) output = this.#finish(writer);
           else if (keepsTombstones || !isTombstone(line)) writer.add(line);

@@ -57,7 +57,7 @@ test('sendOffsets warns if it relies on a listener to have discarded polled reco
   const { run, app, start } = await scene(4, { partitions: 2 });
   const { client, consumer, messages } = app('a', { autoCommit: false });
   consumer.subscribe('in', { onRevoked: () => {} });
-  for (let count = 0; count < 4; ) count += (await run(consumer.poll())).length;
+  for (let count = 0; count < 4;) count += (await run(consumer.poll())).length;
   const other = app('b').consumer;
   other.subscribe('in');
   await start(other.run(() => {}));

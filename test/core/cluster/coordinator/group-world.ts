@@ -289,7 +289,7 @@ export class GroupWorld {
 
   /** Runs without faults for `ms` milliseconds. */
   settle(ms: number): void {
-    for (const end = this.nowMs + ms; this.nowMs < end; ) {
+    for (const end = this.nowMs + ms; this.nowMs < end;) {
       for (const member of this.members) this.finishRelease(member);
       for (const member of this.members) this.heartbeat(member);
       while (this.requests.length > 0) this.deliverRequest(0);

@@ -21,7 +21,7 @@ export interface Variant {
 /** Returns the parts of the write that lie in different sectors. */
 function sectorsOf(file: Uint8Array, start: number): [from: number, to: number][] {
   const sectors: [number, number][] = [];
-  for (let from = start; from < file.length; ) {
+  for (let from = start; from < file.length;) {
     const to = Math.min(file.length, from + SECTOR_BYTES - (from % SECTOR_BYTES));
     sectors.push([from, to]);
     from = to;

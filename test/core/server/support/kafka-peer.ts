@@ -19,7 +19,7 @@ export class KafkaPeer {
   constructor(address: string) {
     const [host = '', port] = address.split(':');
     this.#socket = connect({ host, port: Number(port) });
-    this.#socket.on('data', (chunk) => {
+    this.#socket.on('data', (chunk: Buffer) => {
       this.#frames.push(chunk);
       for (let frame = this.#frames.next(); frame; frame = this.#frames.next()) this.#take(frame);
     });

@@ -88,7 +88,7 @@ test('a worker thread compacts logs on a real disk', async () => {
     })
     .toBeLessThan(sizeBytes / 2);
   const values: [number, string][] = [];
-  for (let offset = 0; offset < RECORDS; ) {
+  for (let offset = 0; offset < RECORDS;) {
     const { records, nextOffset } = await log.read(offset, 2 ** 20, RECORDS);
     values.push(...valuesIn(records));
     offset = nextOffset;

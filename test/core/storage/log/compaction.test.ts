@@ -34,7 +34,7 @@ function put(log: PartitionLog, entries: Record<string, string | null>, timestam
 /** Returns the offset, key and value of every record in the log. */
 async function recordsIn(node: TestNode, log: PartitionLog): Promise<[number, string, string | null][]> {
   const found: [number, string, string | null][] = [];
-  for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+  for (let offset = log.logStartOffset; offset < log.logEndOffset;) {
     const { records, nextOffset } = await node.read(log, offset);
     for (const record of records.flatMap((bytes) => decodeRecords(bytes)))
       found.push([
@@ -232,7 +232,7 @@ const steps = fc.array(
 async function committedIn(node: TestNode, log: PartitionLog): Promise<Map<number, [string, string | null]>> {
   const found = new Map<number, [string, string | null]>();
   const end = log.lastStableOffset;
-  for (let offset = log.logStartOffset; offset < end; ) {
+  for (let offset = log.logStartOffset; offset < end;) {
     const { records, nextOffset } = await node.read(log, offset, 300, end);
     expect(nextOffset).toBeGreaterThan(offset);
     const aborted = new AbortedBatches(

@@ -124,7 +124,7 @@ describe.each(['process', 'power'] as const)('after a %s failure at any step', (
   ];
 
   test('the log is valid and contains all synced records', async () => {
-    for (let seed = 0, stepsMax = 0; seed < runs(6); ) {
+    for (let seed = 0, stepsMax = 0; seed < runs(6);) {
       const { node, log } = await padded(1000 * seed + stepsMax, { segmentBytes: 6000 });
       const synced = () => new Promise((resolve) => (log.onSynced = resolve));
       let isOver = false;

@@ -133,7 +133,7 @@ export class TestNode {
   /** Returns the offset and value of every record in the log. */
   async readAll(log: PartitionLog, bytesMax = 2 ** 20): Promise<[number, string][]> {
     const values: [number, string][] = [];
-    for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+    for (let offset = log.logStartOffset; offset < log.logEndOffset;) {
       const { records, nextOffset } = await this.read(log, offset, bytesMax);
       if (records.length === 0) throw new Error(`no records at offset ${offset}`);
       values.push(...valuesIn(records));

@@ -51,7 +51,7 @@ function isSpare(cluster: SimCluster, id: number): boolean {
 async function newestOn(cluster: SimCluster, id: number): Promise<Map<string, string>> {
   const { log } = cluster.partition(id);
   const newest = new Map<string, string>();
-  for (let offset = log?.logStartOffset ?? 0; log && offset < log.logEndOffset; ) {
+  for (let offset = log?.logStartOffset ?? 0; log && offset < log.logEndOffset;) {
     const read = await cluster.world.settle(Promise.resolve(log.read(offset, 1 << 20, log.logEndOffset)));
     for (const { key, value } of read.records.flatMap((batch) => decodeRecords(batch))) {
       newest.delete(decoder.decode(key ?? undefined));

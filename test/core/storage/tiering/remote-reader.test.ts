@@ -47,7 +47,7 @@ describe('RemoteReader', () => {
           const end = 2 * batches;
           const expected = [...Array(24).keys()].slice(from, end);
           const offsets: number[] = [];
-          for (let offset = from; offset < Math.min(end, 24); ) {
+          for (let offset = from; offset < Math.min(end, 24);) {
             const { records, nextOffset } = await reader.read(ref, offset, bytesMax, end);
             expect(records.length === 1 || Buffer.concat(records).length <= bytesMax).toBe(true);
             expect(nextOffset).toBeGreaterThan(offset);

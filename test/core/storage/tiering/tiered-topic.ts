@@ -75,7 +75,7 @@ export async function tieredTopic(
     /** Returns the numbers of all records that the leader can read. */
     async read() {
       const numbers: number[] = [];
-      for (let from = log().logStartOffset; from < log().highWatermark; ) {
+      for (let from = log().logStartOffset; from < log().highWatermark;) {
         const { records, nextOffset } = await run(
           Promise.resolve(log().read(from, 1e6, log().highWatermark)),
         );

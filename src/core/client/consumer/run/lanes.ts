@@ -85,7 +85,7 @@ export class Lanes<Item extends LaneItem> {
     }
     // Older records go first, because the oldest unfinished record holds back the committed offset.
     let low = 0;
-    for (let high = this.#ready.length; low < high; ) {
+    for (let high = this.#ready.length; low < high;) {
       const middle = (low + high) >>> 1;
       if ((this.#ready[middle]?.sequence ?? 0) > sequence) high = middle;
       else low = middle + 1;

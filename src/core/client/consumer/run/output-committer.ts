@@ -127,7 +127,7 @@ export class OutputCommitter {
     const { signal } = this.#stop;
     // The handler that woke the committer is still in its call, and others may be about to finish.
     await Promise.resolve();
-    for (let failures = 0; !signal.aborted && (!this.#producer || this.#parts().length > 0); ) {
+    for (let failures = 0; !signal.aborted && (!this.#producer || this.#parts().length > 0);) {
       const sinceMs = clock.monotonicMs();
       const outcome = await this.#commit(sinceMs);
       failures = outcome === 'failed' ? failures + 1 : 0;

@@ -142,7 +142,7 @@ function assignMixed(
   }
   // Move partitions to subscribers that have at least two fewer than the current owner. Each move lowers the
   // sum of the squares of the members' partition counts, so the loop terminates.
-  for (let moved = true; moved; ) {
+  for (let moved = true; moved;) {
     moved = false;
     for (const [key, topicId] of partitions) {
       const from = owners.get(key);

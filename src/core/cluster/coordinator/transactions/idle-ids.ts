@@ -115,7 +115,7 @@ export class IdleIds {
       oldest.get(scope)?.offer(transaction);
     };
     const idle: TransactionImage[] = [];
-    for (let weight = 0; weight < IDS_PER_STEP; ) {
+    for (let weight = 0; weight < IDS_PER_STEP;) {
       const { done, value: transaction } = remaining.next();
       if (done) {
         this.#oldest = oldest;
@@ -155,7 +155,7 @@ class EvictionCandidates {
   evict(image: MetadataImage, weight: number): Removal[] | undefined {
     const candidates = this.#sorted();
     const removals: Removal[] = [];
-    for (let freed = 0; freed < weight; ) {
+    for (let freed = 0; freed < weight;) {
       const oldest = candidates.pop();
       if (!oldest) return undefined;
       if (!isStillIdle(image, oldest)) continue;

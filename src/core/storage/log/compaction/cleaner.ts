@@ -107,7 +107,7 @@ export class Cleaner implements CleanerHost {
   async #run(nowWallMs: number): Promise<void> {
     const cleaned = new Set<PartitionLog>();
     const skippedTopics = new Set<string>();
-    for (let isStale = true; isStale; ) {
+    for (let isStale = true; isStale;) {
       isStale = false;
       for (const { log, part: surveyed } of await this.#due(nowWallMs, cleaned)) {
         if (this.isStopping()) return;

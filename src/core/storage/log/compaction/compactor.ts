@@ -151,7 +151,7 @@ export class Compactor {
   ): void {
     const isAborted = this.#aborted.has(header);
     const unwanted = new Set<number>();
-    for (const cursor = new RecordCursor(batch, header); !isControl(header) && cursor.next(); )
+    for (const cursor = new RecordCursor(batch, header); !isControl(header) && cursor.next();)
       if (isAborted || erases(cursor)) unwanted.add(cursor.offset);
     this.changes += unwanted.size;
     if (unwanted.size === 0) {

@@ -8,8 +8,7 @@ import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
 /** A request to the worker thread: start a compaction, or run one of its steps. */
 type WorkRequest =
-  | { readonly run: CompactionRun }
-  | { readonly step: keyof CompactionWork; readonly args: unknown[] };
+  { readonly run: CompactionRun } | { readonly step: keyof CompactionWork; readonly args: unknown[] };
 
 /**
  * Thrown when the worker thread exits or reports an error. Errors lose their type between threads, so the

@@ -143,7 +143,7 @@ class SegmentSalvage {
 
   /** Copies batches up to the first invalid one. Their checksums omit the leader epoch, so that is corrected. */
   async #copyValid(): Promise<void> {
-    for (let length = CHUNK_BYTES; ; ) {
+    for (let length = CHUNK_BYTES; ;) {
       const bytes = await this.#read(this.#position, length);
       const scan = scanBatches(bytes, this.offset, ({ baseOffset, partitionLeaderEpoch }, at) =>
         stampBatch(bytes, at, baseOffset, this.#epochAt(baseOffset, partitionLeaderEpoch)),
@@ -188,7 +188,7 @@ class SegmentSalvage {
     const endOffset = this.#endOffset ?? Number.POSITIVE_INFINITY;
     const search = async (position: number, isExact: boolean) => {
       const bytes = await this.#read(position, isExact ? SEARCH_BYTES : 2 * SEARCH_BYTES);
-      for (let at = -1; ; ) {
+      for (let at = -1; ;) {
         at = findValidBatch(bytes, at + 1, this.offset);
         if (at < 0 || (isExact && at > 0)) return undefined;
         const { baseOffset: offset } = readBatchHeader(bytes, at);

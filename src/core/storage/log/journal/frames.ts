@@ -174,7 +174,7 @@ function isEntryTorn({ bytes, endOffset }: JournalEntry, holes: readonly Hole[])
   const isTornAt = (at: number, offset?: number) =>
     hasUnwrittenSector(bytes.subarray(at), holesFrom(holes, at), offset);
   const batches = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       const header = verifyBatch(bytes, at);
       batches.push({ at, header });

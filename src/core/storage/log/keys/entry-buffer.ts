@@ -68,7 +68,7 @@ export class EntryBuffer {
   async writeTo(writer: RunWriter): Promise<void> {
     for (let i = 0; i < this.#count; i++) this.#order[i] = i;
     this.#sort(0, this.#count, 0);
-    for (let written = 0; written < this.#count; ) {
+    for (let written = 0; written < this.#count;) {
       written = this.#write(writer, written);
       if (writer.isFull) await writer.flush();
     }
@@ -110,7 +110,7 @@ export class EntryBuffer {
       if (i > from && (digits[i] as number) < (digits[i - 1] as number)) isSorted = false;
     }
     if (!isSorted) digits.subarray(from, to).sort();
-    for (let start = from; start < to; ) {
+    for (let start = from; start < to;) {
       const digit = Math.floor((digits[start] as number) / ENTRIES_MAX);
       const lowest = digit * ENTRIES_MAX;
       let end = start;

@@ -197,7 +197,7 @@ export class KeyIndexer {
   }
 
   async #run(lane: Lane): Promise<void> {
-    for (let hasMore = false; lane.due.size > 0 && !this.isStopped; ) {
+    for (let hasMore = false; lane.due.size > 0 && !this.isStopped;) {
       if (!hasMore) await sleep(this.#options.timers, INTERVAL_MS, this.#stopping.signal);
       hasMore = false;
       const logs = [...lane.due];

@@ -148,7 +148,7 @@ export class KeyScan {
     const { sizeBytes, logEndOffset, localLogStartOffset } = this.#log;
     const offsetsPerByte = (logEndOffset - localLogStartOffset) / Math.max(1, sizeBytes);
     this.#windowOffsets ??= Math.max(1, Math.floor(FIRST_WINDOW_BYTES * offsetsPerByte));
-    for (let from = fromOffset; ; ) {
+    for (let from = fromOffset; ;) {
       const offsets: number = Math.min(this.#windowOffsets, toOffset - from);
       let window: Window;
       try {

@@ -35,7 +35,7 @@ export class ResidueFinder {
     const hash = partitionHashOf(bytes, start, length);
     if (this.#first < 0) this.#first = hash;
     let divisor = Math.abs(hash - this.#first);
-    for (let rest = this.#divisor; rest > 0; ) {
+    for (let rest = this.#divisor; rest > 0;) {
       const next = divisor % rest;
       divisor = rest;
       rest = next;

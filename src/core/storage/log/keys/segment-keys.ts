@@ -123,7 +123,7 @@ export class SegmentKeys {
     const { slabs } = this.#host;
     const { position, offset } = this.next;
     const generation = this.#generation;
-    for (let wantedBytes = STEP_BYTES; ; ) {
+    for (let wantedBytes = STEP_BYTES; ;) {
       const length = Math.min(wantedBytes, source.sizeBytes - position);
       const slab = slabs.acquire(length);
       try {

@@ -59,7 +59,7 @@ export async function countRecords(
   const end = Math.min(to, log.lastStableOffset);
   let count = 0;
   let reads = 0;
-  for (let offset = Math.max(from, log.logStartOffset); offset < end; ) {
+  for (let offset = Math.max(from, log.logStartOffset); offset < end;) {
     let span = spans[indexAfter(spans, offset)];
     if (span?.from !== offset || span.to > end) {
       if (log.config.isCompacted || reads++ === READS_MAX)

@@ -126,7 +126,7 @@ export async function* readSegmentObject(
 }
 
 function skipTo(run: Uint8Array, offset: number): Uint8Array {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const header = readBatchHeader(run, position);
     if (lastOffsetOf(header) >= offset) return run.subarray(position);
     position += header.sizeBytes;

@@ -54,7 +54,7 @@ export async function writeSegmentObject(
   async function* body(): AsyncGenerator<Uint8Array> {
     const index = new BlockIndexer(blockBytes);
     for await (const run of runs) {
-      for (let position = 0; position < run.length; ) {
+      for (let position = 0; position < run.length;) {
         const header = verifyBatch(run, position);
         const batch = run.subarray(position, position + header.sizeBytes);
         // Without a max timestamp in the header, the index needs the timestamps of the records.

@@ -69,11 +69,11 @@ async function readEpochs(remote: RemoteTier, endOffset: number): Promise<Leader
     return readBatchHeader(batch).partitionLeaderEpoch;
   };
   const epochs = new LeaderEpochs();
-  for (let offset = remote.startOffset; offset < endOffset; ) {
+  for (let offset = remote.startOffset; offset < endOffset;) {
     const epoch = await epochAt(offset);
     epochs.assign(epoch, offset);
     offset += 1;
-    for (let high = endOffset; offset < high; ) {
+    for (let high = endOffset; offset < high;) {
       const middle = offset + Math.floor((high - offset) / 2);
       if ((await epochAt(middle)) > epoch) high = middle;
       else offset = middle + 1;

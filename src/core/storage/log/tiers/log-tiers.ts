@@ -159,7 +159,7 @@ export class LogTiers {
   async firstSince(timestamp: number): Promise<TimestampedOffset | undefined> {
     if (!this.remote) return this.#search.firstSince(timestamp);
     // Retention can move the start of either tier during the search, which then covers the difference.
-    for (let searchedOffset = 0; ; ) {
+    for (let searchedOffset = 0; ;) {
       const from = Math.max(searchedOffset, this.startOffset);
       const localStart = this.#state.logStartOffset;
       const remote = this.#holding(from);

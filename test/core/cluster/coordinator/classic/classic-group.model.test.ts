@@ -64,7 +64,7 @@ class World {
   }
 
   pass(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += TICK_MS;
       if (this.group.dueMs <= this.nowMs) this.group.tick(this.nowMs);
       this.deliver();

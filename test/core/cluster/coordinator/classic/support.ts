@@ -119,7 +119,7 @@ export class GroupUnderTest {
   /** Advances the clock in 100 ms ticks. Returns the ids of the members whose sessions expired. */
   pass(ms: number): string[] {
     const silent: string[] = [];
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs = Math.min(endMs, this.nowMs + 100);
       if (this.group.dueMs <= this.nowMs) silent.push(...this.group.tick(this.nowMs));
       this.#take();

@@ -81,7 +81,7 @@ export function coreWorld() {
   /** Advances time without a stall and returns the evictions. */
   function tickFor(ms: number): Eviction[] {
     const evictions: Eviction[] = [];
-    for (const endMs = world.nowMs + ms; world.nowMs < endMs; ) {
+    for (const endMs = world.nowMs + ms; world.nowMs < endMs;) {
       world.nowMs = Math.min(world.nowMs + 100, endMs);
       for (const removal of world.core.tick(world.image, now())) {
         apply(removal.records);

@@ -74,7 +74,7 @@ export function endTransaction(log: PartitionLog, producerId: number, isCommit: 
 export async function everyRecord(log: PartitionLog, isReadCommitted: boolean): Promise<Stored[]> {
   const visible: Stored[] = [];
   const open = new Map<number, Stored[]>();
-  for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+  for (let offset = log.logStartOffset; offset < log.logEndOffset;) {
     const { records, nextOffset } = await log.read(offset, 2 ** 20, log.logEndOffset);
     for (const batch of records) {
       const { attributes, producerId } = verifyBatch(batch);

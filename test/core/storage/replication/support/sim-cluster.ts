@@ -229,7 +229,7 @@ export class SimCluster {
     const { log } = this.partition(id, partition);
     if (!log) return [];
     const found: { offset: number; value: number }[] = [];
-    for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+    for (let offset = log.logStartOffset; offset < log.logEndOffset;) {
       const read = await this.world.settle(Promise.resolve(log.read(offset, 1 << 20, log.logEndOffset)));
       for (const run of read.records) found.push(...valuesOf(run));
       offset = read.nextOffset;
