@@ -311,7 +311,9 @@ export class LogReader {
     // margin for the batches between the index entry and `offset`. A limit of one byte requests a single batch.
     const marginBytes = Math.ceil(coldReadBytes / 8);
     let chunkBytes =
-      bytesMax === 1 ? marginBytes : Math.max(bytesMax, Math.min(bytesMax + marginBytes, coldReadBytes));
+      bytesMax === 1
+        ? marginBytes
+        : Math.ceil(Math.max(bytesMax, Math.min(bytesMax + marginBytes, coldReadBytes)));
     for (;;) {
       // Cap the read at the end of the segment, so that a 50 MB fetch of a small segment does not allocate 50
       // MB.
