@@ -291,8 +291,8 @@ export const SCENARIOS = {
 export type ScenarioName = keyof typeof SCENARIOS;
 
 /** Returns the plan for a seed. */
-export function planOf(seed: number, scenario: ScenarioName = 'any'): Plan {
-  const [plan] = fc.sample(SCENARIOS[scenario], { seed, numRuns: 1 });
+export async function planOf(seed: number, scenario: ScenarioName = 'any'): Promise<Plan> {
+  const [plan] = await fc.sample(SCENARIOS[scenario], { seed, numRuns: 1 });
   if (plan === undefined) throw new Error(`no plan for seed ${seed}`);
   return { ...plan, seed };
 }

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { RunFailure, runPlan } from '../cluster/run.ts';
 import type { Plan } from './plan.ts';
+import { runDetails } from './run-details.ts';
 import { planOf, SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 /** Resolves to true if a plan still fails, so that shrinking can continue. */
@@ -30,11 +31,11 @@ export async function shrunkPlan(
   timeMsMax: number,
 ): Promise<Plan> {
   const untilMs = performance.now() + timeMsMax;
-  const property = fc.asyncProperty(SCENARIOS[scenario] as fc.Arbitrary<Plan>, async (drawn) => {
+  const property = fc.property(SCENARIOS[scenario] as fc.Arbitrary<Plan>, async (drawn) => {
     // After the deadline every candidate passes, which stops the shrinking.
     return performance.now() > untilMs || !(await fails({ ...drawn, seed }));
   });
   // These options generate the same plan as `planOf`.
-  const { counterexample } = await fc.check(property, { seed, numRuns: 1 });
-  return counterexample ? { ...counterexample[0], seed } : planOf(seed, scenario);
+  const { counterexample } = await runDetails(property, { seed, numRuns: 1 });
+  return counterexample ? { ...counterexample[0], seed } : await planOf(seed, scenario);
 }

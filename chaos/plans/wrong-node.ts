@@ -51,7 +51,7 @@ class TwoOrThreeSteps extends fc.Arbitrary<Step[]> {
     return this.#shrunk.canShrinkWithoutContext(value);
   }
 
-  shrink(value: Step[], context: unknown): fc.Stream<fc.Value<Step[]>> {
+  shrink(value: Step[], context: unknown): IteratorObject<fc.Value<Step[]>> {
     return this.#shrunk.shrink(value, context);
   }
 }

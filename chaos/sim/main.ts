@@ -88,11 +88,11 @@ function scenario(seed: number): ScenarioName {
 }
 
 /** Returns the plan that `--plan` or `--seed` selects, if either is given. */
-function onePlan(): Plan | undefined {
+async function onePlan(): Promise<Plan | undefined> {
   if (values.plan !== undefined) return JSON.parse(values.plan) as Plan;
   if (values.seed === undefined) return undefined;
   const seed = wholeNumber('SEED', values.seed);
-  return planOf(seed, scenario(seed));
+  return await planOf(seed, scenario(seed));
 }
 
 const kept = values.kept ? keptPlans() : undefined;
@@ -108,7 +108,8 @@ function* seeds(): Generator<number> {
   for (let seed = base; seed < base + count && performance.now() < endMs; seed += 1) yield seed;
 }
 
-const runSeed: RunSeed = (seed) => runOne(seed, kept?.[seed].plan ?? planOf(seed, scenario(seed)));
+const runSeed: RunSeed = async (seed) =>
+  runOne(seed, kept?.[seed].plan ?? (await planOf(seed, scenario(seed))));
 
 async function runOne(seed: number, plan: Plan): Promise<Outcome> {
   try {
@@ -183,9 +184,9 @@ function replayCommand(seed: number): string {
 }
 
 /** Adds a generated plan to the kept ones, and prints the entry for those who have only the log of a CI run. */
-function keep(seed: number, reason: string): void {
+async function keep(seed: number, reason: string): Promise<void> {
   if (kept || values.brief || values.plan !== undefined) return;
-  const entry = keepPlan({ scenario: scenario(seed), reason, plan: planOf(seed, scenario(seed)) });
+  const entry = keepPlan({ scenario: scenario(seed), reason, plan: await planOf(seed, scenario(seed)) });
   if (entry) console.error(`added this line to ${KEPT_FILE}; commit it with the fix:\n${entry}`);
 }
 
@@ -209,7 +210,7 @@ if (values.worker) serveSeeds(runSeed);
 else process.exit(await runAll());
 
 async function runAll(): Promise<number> {
-  const plan = kept ? undefined : onePlan();
+  const plan = kept ? undefined : await onePlan();
   // `make planted` uses --brief to find the first failing seed, so seeds must run in order.
   const isInOrder = plan !== undefined || values.brief;
   const jobs = isInOrder ? 1 : wholeNumber('--jobs', values.jobs ?? `${availableParallelism()}`);
@@ -243,7 +244,7 @@ async function runAll(): Promise<number> {
     const { verdict, message } = outcome;
     failures += 1;
     exitCode ||= EXIT_CODES[verdict];
-    if (failures <= KEPT_PER_RUN_MAX) keep(outcome.seed, message);
+    if (failures <= KEPT_PER_RUN_MAX) await keep(outcome.seed, message);
     if (kept) console.error(`a kept plan fails; it was kept for: ${kept[outcome.seed].reason}`);
     if (values.all || kept) {
       console.error(`${verdict}: ${message}\nreproduce it with: ${replayCommand(outcome.seed)}`);

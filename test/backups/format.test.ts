@@ -51,7 +51,7 @@ test('version 1 is read, and written identically', async () => {
 test('any changed or truncated object is reported by name', async () => {
   const { store, id, name, manifest } = await fixture();
   const names = fc.constantFrom(name, ...objectsOf(manifest).map((object) => object.name));
-  const property = fc.asyncProperty(names, fc.nat(), fc.nat(8), async (object, at, bit) => {
+  const property = fc.property(names, fc.nat(), fc.nat(8), async (object, at, bit) => {
     const bytes = await store.get(object);
     const position = at % bytes.length;
     await store.put(

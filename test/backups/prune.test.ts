@@ -93,12 +93,12 @@ test('pruning its base at any point does not harm a running backup (cassandra-me
   const base = await t.backUp();
   await t.write(numbered(5, 7));
   const objects = [...t.store.objects];
-  const delays = fc.infiniteStream(fc.constantFrom(0, 0, 1, 5, 20, 200));
-  const race = fc.asyncProperty(fc.nat(200), delays, async (startMs, delaysMs) => {
+  const delays = fc.iterator(fc.constantFrom(0, 0, 1, 5, 20, 200), { minLength: Number.POSITIVE_INFINITY });
+  const race = fc.property(fc.nat(200), delays, async (startMs, delaysMs) => {
     t.store.objects.clear();
     for (const [name, object] of objects) t.store.objects.set(name, object);
     t.store.before = ({ operation }) =>
-      t.operator.sleep(delaysMs.next().value * (operation === 'delete' ? 10 : 1));
+      t.operator.sleep((delaysMs.next().value as number) * (operation === 'delete' ? 10 : 1));
     const pruned = t.operator.sleep(startMs).then(() => pruneBackups(t.store, { nowMs: 0, ids: [base.id] }));
     const [backup] = await t.settle(Promise.all([t.begin(), pruned]));
     t.store.before = undefined;

@@ -12,10 +12,15 @@ const NUMBER = expect.any(Number);
 const WORKLOAD_NAMES = WORKLOAD_KINDS.map(({ name }) => name);
 /** The parameters that every generated fault of a kind has. */
 const REQUIRED = new Map(
-  FAULTS.map(({ kind, params }) => {
-    const samples = fc.sample(params as fc.Arbitrary<object>, { seed: 1, numRuns: 20 });
-    return [kind, Object.keys(samples[0]).filter((key) => samples.every((sample) => key in sample))];
-  }),
+  await Promise.all(
+    FAULTS.map(async ({ kind, params }) => {
+      const samples = await fc.sample(params as fc.Arbitrary<object>, { seed: 1, numRuns: 20 });
+      return [
+        kind,
+        Object.keys(samples[0]).filter((key) => samples.every((sample) => key in sample)),
+      ] as const;
+    }),
+  ),
 );
 
 // A run ignores an unknown workload, so after a rename the kept plan would pass without testing anything.
@@ -46,18 +51,22 @@ function emptyFile(): string {
   return file;
 }
 
-test('keeps each plan once, with its reason on one line', () => {
+test('keeps each plan once, with its reason on one line', async () => {
   const file = emptyFile();
-  const entry = { scenario: 'any', reason: '2 anomalies\n  lost write', plan: planOf(1) };
+  const entry = { scenario: 'any', reason: '2 anomalies\n  lost write', plan: await planOf(1) };
   const line = keepPlan(entry, file);
   expect(keepPlan({ ...entry, reason: 'another failure' }, file)).toBeUndefined();
   expect(readFileSync(file, 'utf8')).toBe(`${line}\n`);
   expect(keptPlans(file)).toEqual([{ ...entry, reason: '2 anomalies lost write' }]);
 });
 
-test('appends after a pasted entry that lacks its line break', () => {
+test('appends after a pasted entry that lacks its line break', async () => {
   const file = emptyFile();
-  const entries = [1, 2].map((seed) => ({ scenario: 'any', reason: 'stuck', plan: planOf(seed) }));
+  const entries = [await planOf(1), await planOf(2)].map((plan) => ({
+    scenario: 'any',
+    reason: 'stuck',
+    plan,
+  }));
   writeFileSync(file, JSON.stringify(entries[0]));
   keepPlan(entries[1], file);
   expect(keptPlans(file)).toEqual(entries);

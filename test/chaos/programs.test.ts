@@ -3,6 +3,7 @@
 import { env } from 'node:process';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
+import { runDetails } from '../../chaos/plans/run-details.ts';
 import { Oracle } from '../../chaos/programs/oracle.ts';
 import { type Family, PROGRAMS, type Program } from '../../chaos/programs/program.ts';
 import { runProgram } from '../../chaos/programs/run-program.ts';
@@ -19,7 +20,7 @@ const run = (program: Program, onNote?: (line: string) => void) =>
 async function check(family: Family): Promise<string | undefined> {
   let failure: string | undefined;
   let shrinkUntilMs = Number.POSITIVE_INFINITY;
-  const property = fc.asyncProperty(PROGRAMS[family], async (program) => {
+  const property = fc.property(PROGRAMS[family], async (program) => {
     if (performance.now() >= shrinkUntilMs) throw new fc.PreconditionFailure(true);
     await run(program).catch((error: Error) => {
       shrinkUntilMs = Math.min(shrinkUntilMs, performance.now() + SHRINK_MS);
@@ -28,7 +29,7 @@ async function check(family: Family): Promise<string | undefined> {
     });
   });
   // The bias towards small inputs would spend the first runs on programs that do nothing wrong.
-  await fc.check(property, { numRuns: RUNS, unbiased: true });
+  await runDetails(property, { numRuns: RUNS, plugins: [fc.unbiased()] });
   return failure;
 }
 
@@ -54,7 +55,7 @@ if (env.PROGRAM)
   });
 
 test('a program causes the same events each time', async () => {
-  for (const program of fc.sample(PROGRAMS.runTransactions, { numRuns: 2, unbiased: true }))
+  for (const program of await fc.sample(fc.noBias(PROGRAMS.runTransactions), { numRuns: 2 }))
     expect(await run(program)).toBe(await run(program));
 });
 

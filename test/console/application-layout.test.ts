@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BOX, layoutOf, type Point } from '../../src/console/applications/layout.ts';
 
@@ -13,8 +13,8 @@ const touches = (box: Point, a: Point, b: Point) =>
   Math.min(a.y, b.y) <= box.y + BOX.height &&
   Math.max(a.y, b.y) >= box.y;
 
-test('every node has a box of its own within the drawing, and no edge passes behind one', () => {
-  fc.assert(
+test('every node has a box of its own within the drawing, and no edge passes behind one', async () => {
+  await fc.assert(
     fc.property(graphs, (graph) => {
       const { boxes, edges, width, height } = layoutOf(nodesOf(graph));
       expect(boxes.map(({ node }) => Number(node.id)).sort((a, b) => a - b)).toEqual([...graph.keys()]);
@@ -30,8 +30,8 @@ test('every node has a box of its own within the drawing, and no edge passes beh
   );
 });
 
-test('without cycles, each input has one edge, which leads rightwards from box to box', () => {
-  fc.assert(
+test('without cycles, each input has one edge, which leads rightwards from box to box', async () => {
+  await fc.assert(
     fc.property(graphs, (graph) => {
       const nodes = nodesOf(graph.map((inputs, at) => inputs.filter((input) => input < at))).reverse();
       const { boxes, edges } = layoutOf(nodes);

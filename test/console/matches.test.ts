@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { columnsIn, fieldText, pathsIn } from '../../src/console/records/fields.ts';
 import { marksIn, matchesIn } from '../../src/console/records/matches.ts';
@@ -34,9 +34,9 @@ test('a column shows a field exactly, and tells a dotted name from a nested fiel
   ]);
 });
 
-test('a suggested column finds its field after a round trip through the URL, whatever its name', () => {
+test('a suggested column finds its field after a round trip through the URL, whatever its name', async () => {
   const names = fc.string({ unit: fc.constantFrom(...'a.,\\ \n"'), minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(names, names, (name, header) => {
       const odd = recordOf(JSON.stringify({ [name]: { [name]: 5 } }), header);
       expect(columnsIn(pathsIn([odd]).join()).map((path) => fieldText(odd, path))).toEqual(['5', '7f00']);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Needle } from '../../src/console/records/needle.ts';
 
@@ -9,8 +9,8 @@ const text = (size: number) =>
     .array(fc.constantFrom('a', 'A', 'b', 'B', 'ä', 'Ä', '1', ' '), { maxLength: size })
     .map((letters) => letters.join(''));
 
-test('searching bytes agrees with searching text', () => {
-  fc.assert(
+test('searching bytes agrees with searching text', async () => {
+  await fc.assert(
     fc.property(text(4), text(12), (wanted, found) => {
       const isThere =
         wanted === wanted.toLowerCase() ? found.toLowerCase().includes(wanted) : found.includes(wanted);

@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { prettyJson } from '../../src/console/records/pretty-json.ts';
 
-test('indents like JSON.stringify, and leaves numbers unchanged', () => {
-  fc.assert(
+test('indents like JSON.stringify, and leaves numbers unchanged', async () => {
+  await fc.assert(
     fc.property(fc.json(), (text) => {
       expect(prettyJson(text)).toBe(JSON.stringify(JSON.parse(text), null, 2));
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOf, headersIn, headersText } from '../../src/console/records/produced.ts';
 import { inputTime, numberIn, readingFrom } from '../../src/console/records/start.ts';
@@ -26,14 +26,14 @@ test('headers are lines of text, hex or JSON strings', () => {
   expect(() => headersIn('id (hex): 0')).toThrow('Header id: Hex input must be pairs');
 });
 
-test('any headers come back with the same bytes', () => {
+test('any headers come back with the same bytes', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'a:"\\ \t\r\n\0\u2028\ufeffä', ' (hex)', ' (json)') });
   const value = fc.oneof(
     fc.constant(null),
     fc.uint8Array(),
     text.map((each) => new TextEncoder().encode(each)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.record({ key: text, value })), (headers) => {
       expect(headersIn(headersText(headers))).toEqual(headers);
     }),

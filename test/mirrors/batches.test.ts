@@ -45,13 +45,13 @@ function recordsOf(runs: readonly Uint8Array[]) {
   });
 }
 
-test('chunks are contiguous and keep every record, whatever the gaps and the first offset', () => {
+test('chunks are contiguous and keep every record, whatever the gaps and the first offset', async () => {
   const shape = fc.record({
     gap: fc.constantFrom(0, 0, 3, 2 ** 33),
     count: fc.integer({ min: 1, max: 4 }),
     transactional: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(shape, { minLength: 1 }), fc.nat(6), (shapes, from) => {
       let end = 0;
       const log = shapes.map(({ gap, count, transactional }) => {
@@ -133,9 +133,9 @@ test('a timestamp in nanoseconds stops the topic after the records before it', (
   expect(() => chunkOf([batch], 2)).toThrow('offset 2 has a timestamp');
 });
 
-test('slices keep every byte, end between batches, and stay within their size', () => {
+test('slices keep every byte, end between batches, and stay within their size', async () => {
   const counts = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(counts, { minLength: 1 }), fc.nat(400), fc.nat(60), (shapes, bytesMax, torn) => {
       let end = 0;
       const batchOf = (count: number) => {

@@ -5,8 +5,8 @@ import { configsOf, isSelectedTopic, matches } from '../../src/mirrors/runner/to
 
 const LONG_MAX = '9223372036854775807';
 
-test('a pattern matches what its regular expression does', () => {
-  fc.assert(
+test('a pattern matches what its regular expression does', async () => {
+  await fc.assert(
     fc.property(fc.stringMatching(/^[ab*]{0,5}$/), fc.stringMatching(/^[ab]{0,5}$/), (pattern, name) => {
       expect(matches(pattern, name)).toBe(new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(name));
     }),

@@ -22,6 +22,9 @@ import { RELEASES } from './releases.ts';
 
 export const ROOT = join(import.meta.dirname, '../..');
 
+/** The aliases of the major versions that the tests of releases were written for. */
+const RELEASED_PACKAGES: Readonly<Record<string, string>> = { 'fast-check': 'fast-check-4' };
+
 /** Each of these tests runs several programs or builds. */
 export const SLOW = { timeout: 3 * TEST_TIMEOUT_MS };
 
@@ -40,7 +43,10 @@ export function checkOut(commit: string): string {
   mkdirSync(join(dir, 'node_modules'));
   for (const name of readdirSync(join(ROOT, 'node_modules')))
     if (name === '.bin' || !name.startsWith('.'))
-      symlinkSync(join(ROOT, 'node_modules', name), join(dir, 'node_modules', name));
+      symlinkSync(
+        join(ROOT, 'node_modules', RELEASED_PACKAGES[name] ?? name),
+        join(dir, 'node_modules', name),
+      );
   return dir;
 }
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type CellOptions, CellReader } from '../../src/values/cell-reader.ts';
 import { conform } from '../../src/values/conform.ts';
@@ -29,12 +29,12 @@ const read = (value: Value, type: Type, options: CellOptions, separator?: string
     conform(new CellReader(options, () => {}).read(value, type, separator), type, { isText: !!separator }),
   );
 
-test('a number of any locale is read correctly, or rejected with the option that reads it', () => {
+test('a number of any locale is read correctly, or rejected with the option that reads it', async () => {
   const formats = ['en-US', 'de-DE', 'de-CH', 'fr-FR', 'sv-SE', 'pt-BR'].flatMap((locale) =>
     [true, false].map((useGrouping) => new Intl.NumberFormat(locale, { useGrouping })),
   );
   const digits = fc.oneof(fc.integer(), fc.integer({ min: -9999, max: 9999 }));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...formats),
       digits,
@@ -51,10 +51,10 @@ test('a number of any locale is read correctly, or rejected with the option that
   );
 });
 
-test('a time of any locale is read correctly, or rejected with the option that reads it', () => {
+test('a time of any locale is read correctly, or rejected with the option that reads it', async () => {
   const type: Type = { kind: 'timestamp', unit: 'millis' };
   const locales = fc.constantFrom('en-US', 'en-GB', 'en-AU', 'de-DE', 'fr-FR', 'nl-NL', 'ja-JP', 'sv-SE');
-  fc.assert(
+  await fc.assert(
     fc.property(locales, fc.integer(), (locale, seconds) => {
       const date = new Date(seconds * 1000);
       const text = date.toLocaleString(locale, { timeZone: 'UTC' });
@@ -69,7 +69,7 @@ test('a time of any locale is read correctly, or rejected with the option that r
   );
 });
 
-test('no text crashes the reader, and text that fits its type as written keeps its value', () => {
+test('no text crashes the reader, and text that fits its type as written keeps its value', async () => {
   const types: Type[] = [
     ...(['boolean', 'number', 'date', 'bytes', 'string', 'decimal'] as const).map((kind) => ({ kind })),
     ...(['time', 'timestamp', 'local-timestamp'] as const).map((kind) => ({ kind, unit: 'millis' as const })),
@@ -92,7 +92,7 @@ test('no text crashes the reader, and text that fits its type as written keeps i
     'NaN',
     '\\x',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ unit, maxLength: 4 }),
       fc.constantFrom(',', '\t', undefined),

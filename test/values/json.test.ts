@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ValueError } from '../../src/values/errors.ts';
 import { parseJson, printJson } from '../../src/values/json.ts';
@@ -15,7 +15,7 @@ test.each([
   '{"2":1,"1":2,"__proto__":3}',
 ])('%s is printed as it was written', (text) => expect(printJson(parseJson(text))).toBe(text));
 
-test('the parser accepts and rejects what JSON.parse does', () => {
+test('the parser accepts and rejects what JSON.parse does', async () => {
   const piece = fc.constantFrom(
     ...'{}[]:,"\\ \t\n\r\v\u00a0\u2028\ufeff\u0001/*+-.0e1ua',
     '//',
@@ -38,7 +38,7 @@ test('the parser accepts and rejects what JSON.parse does', () => {
       return 'rejected';
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(mutated, (text) => {
       const ours = outcome(() => toPlain(parseJson(text), (literal) => Number(literal.text)));
       expect(ours).toEqual(outcome(() => JSON.parse(text)));

@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decimal, floatOf, NumberLiteral, shortestFloat32 } from '../../src/values/numbers.ts';
 import { TimeValue } from '../../src/values/times.ts';
 
 const RUNS = { numRuns: 2_000 };
 
-test('a decimal survives its text and its bytes', () => {
-  fc.assert(
+test('a decimal survives its text and its bytes', async () => {
+  await fc.assert(
     fc.property(fc.bigInt(), fc.nat(40), (unscaled, scale) => {
       const decimal = new Decimal(unscaled, scale);
       expect(Decimal.parse(String(decimal))).toEqual(decimal);
@@ -19,8 +19,8 @@ test('a decimal survives its text and its bytes', () => {
   expect(Decimal.parse('1e1000000000')).toBeUndefined();
 });
 
-test('a float is accepted in its shortest text and in the text of a double', () => {
-  fc.assert(
+test('a float is accepted in its shortest text and in the text of a double', async () => {
+  await fc.assert(
     fc.property(fc.float({ noNaN: true }), (float) => {
       for (const given of [float, shortestFloat32(float)])
         expect(Math.fround(floatOf(given, 32) ?? NaN)).toBe(float);
@@ -33,8 +33,8 @@ test('a float is accepted in its shortest text and in the text of a double', () 
   expect(floatOf(0.123456789, 32)).toBeUndefined();
 });
 
-test('a timestamp is the instant that Date reads from its text, and every count survives its text', () => {
-  fc.assert(
+test('a timestamp is the instant that Date reads from its text, and every count survives its text', async () => {
+  await fc.assert(
     fc.property(fc.date({ noInvalidDate: true }), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (date, count) => {
       expect(new Date(String(new TimeValue('timestamp', BigInt(date.getTime()), 'millis')))).toEqual(date);
       for (const unit of ['millis', 'nanos'] as const)

@@ -6,7 +6,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
+import { runDetails } from '../../plans/run-details.ts';
 import { RealCluster } from '../nemesis/real-cluster.ts';
 import { commandsOf } from './commands.ts';
 import { Model } from './model.ts';
@@ -34,7 +35,7 @@ export interface ModelResult {
 export async function checkModel(o: ModelOptions): Promise<ModelResult> {
   const pool = new Pool();
   const done = new Map<string, number>();
-  const property = fc.asyncProperty(commandsOf(o.commandsMax, o.replayPath), (commands) =>
+  const property = fc.property(commandsOf(o.commandsMax, o.replayPath), (commands) =>
     pool.use(async (cluster, topic) => {
       const model = new Model(done);
       const session = await Session.open(cluster, model, topic);
@@ -48,10 +49,10 @@ export async function checkModel(o: ModelOptions): Promise<ModelResult> {
   );
   let failure: string | undefined;
   try {
-    const details = await fc.check(property, {
+    const details = await runDetails(property, {
       seed: o.seed,
       numRuns: o.runs,
-      interruptAfterTimeLimit: o.timeLimitMs,
+      plugins: [fc.interruptAfterTimeLimit(o.timeLimitMs)],
       ...(o.path === undefined ? {} : { path: o.path }),
     });
     if (details.failed && details.counterexample) failure = describe(details, pool.dir);

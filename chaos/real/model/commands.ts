@@ -1,5 +1,5 @@
 /** The fast-check commands. Each has a precondition and acts on both the model and the cluster. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Impairment, type Model, PARTITIONS } from './model.ts';
 import type { Role, Session } from './session.ts';
 

@@ -1,6 +1,6 @@
 /** Runs the real `applyApp` in the simulator, where runs overlap and are killed, and clusters are replaced. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { applyApp, planApp } from '../../../src/app/apply/apply.ts';
@@ -164,7 +164,7 @@ test('overlapping and killed runs delete only what they are asked to, and leave 
     diesAfter: fc.option(fc.integer({ min: 1, max: 12 }), { nil: undefined, freq: 2 }),
   });
   const pairs = fc.array(fc.tuple(anyRun, anyRun), { minLength: 2, maxLength: 3 });
-  const property = fc.asyncProperty(pairs, fc.constantFrom(1, 3), (all, nodes) =>
+  const property = fc.property(pairs, fc.constantFrom(1, 3), (all, nodes) =>
     inCluster({ ...SECURE, nodes }, async (scene) => {
       let before = new Map<string, string>();
       for (const pair of all) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BatchRewriter, TransactionRanges } from '../../../src/backups/runner/restore/batch-rewriter.ts';
 import { PointInTime } from '../../../src/backups/runner/restore/point-in-time.ts';
@@ -48,8 +48,8 @@ function logOf(steps: readonly Step[], baseOffset: number) {
   return { bytes: Buffer.concat(batches), records, aborted, endOffset: offset };
 }
 
-test('the restored log is contiguous and has exactly the selected records, wherever it is resumed', () => {
-  fc.assert(
+test('the restored log is contiguous and has exactly the selected records, wherever it is resumed', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step),
       fc.constantFrom(0, 5e9),

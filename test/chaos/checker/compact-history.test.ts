@@ -5,8 +5,8 @@ import { CompactHistory } from '../../../chaos/checker/compact-history.ts';
 import { addLargeHistory } from './large-history.ts';
 import { validHistory } from './valid-history.ts';
 
-test('returns the added operations on every iteration', () => {
-  fc.assert(
+test('returns the added operations on every iteration', async () => {
+  await fc.assert(
     fc.property(validHistory, (history) => {
       const compact = new CompactHistory();
       for (const operation of history) compact.add(operation);

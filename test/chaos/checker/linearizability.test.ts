@@ -48,9 +48,9 @@ const call = fc
     isOpen,
   }));
 
-test('agrees with the definition, tried by brute force', () => {
+test('agrees with the definition, tried by brute force', async () => {
   const verdicts = { yes: 0, no: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(call, { maxLength: 6 }), (calls) => {
       const expected = isLinearizable(register, calls);
       verdicts[expected ? 'yes' : 'no'] += 1;

@@ -402,8 +402,8 @@ const MUTATIONS: readonly (readonly [Anomaly['rule'], string, Mutation])[] = [
   ],
 ];
 
-test('a valid history has no anomalies', () => {
-  fc.assert(
+test('a valid history has no anomalies', async () => {
+  await fc.assert(
     fc.property(validHistory, (history) => {
       expect(checkHistory(history)).toEqual([]);
     }),
@@ -412,8 +412,8 @@ test('a valid history has no anomalies', () => {
 });
 
 describe('a mutation of a valid history is detected', () => {
-  test.each(MUTATIONS)('%s: %s', (rule, _, mutate) => {
-    fc.assert(
+  test.each(MUTATIONS)('%s: %s', async (rule, _, mutate) => {
+    await fc.assert(
       fc.property(validHistory, fc.nat(1000), (history, pick) => {
         const mutated = mutate(history, pick);
         fc.pre(mutated !== undefined);

@@ -14,13 +14,13 @@ beforeAll(async () => {
 
 test.each([
   // This workload seed draws the one codec whose compressor loads separately.
-  ['zstd', { ...planOf(1), workloadSeed: 2, forMs: 2000, steps: [], pausesMs: { compressed: 100 } }],
-  ['random faults and workloads', planOf(Number(process.env.SEED ?? 5))],
-  ['an ordered queue', planOf(1, 'queueOrder')],
-  ['backups', planOf(1, 'backupFailovers')],
-  ['a mirror', planOf(1, 'mirrorFailovers')],
-  ['subscribers', planOf(3, 'subscriberNetwork')],
-  ['tiered storage', planOf(3, 'tierLifecycle')],
+  ['zstd', { ...(await planOf(1)), workloadSeed: 2, forMs: 2000, steps: [], pausesMs: { compressed: 100 } }],
+  ['random faults and workloads', await planOf(Number(process.env.SEED ?? 5))],
+  ['an ordered queue', await planOf(1, 'queueOrder')],
+  ['backups', await planOf(1, 'backupFailovers')],
+  ['a mirror', await planOf(1, 'mirrorFailovers')],
+  ['subscribers', await planOf(3, 'subscriberNetwork')],
+  ['tiered storage', await planOf(3, 'tierLifecycle')],
 ])(
   'a plan with %s has the same trace in two processes and two paths',
   { timeout: TIMEOUT_MS },

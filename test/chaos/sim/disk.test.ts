@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimFile } from '../../../chaos/sim/disk-file.ts';
 import { Prng } from '../../../chaos/sim/prng.ts';
@@ -28,7 +28,7 @@ describe('SimDisk', () => {
       maxLength: 12,
     });
     await fc.assert(
-      fc.asyncProperty(fc.nat(), appends, async (seed, steps) => {
+      fc.property(fc.nat(), appends, async (seed, steps) => {
         const { world, node, disk } = setup(seed);
         let written = 0;
         let synced = 0;

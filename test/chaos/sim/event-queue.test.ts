@@ -20,7 +20,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ act: fc.constant('remove' as const), which: fc.nat() }) },
 );
 
-test('events are popped by deadline, then in insertion order', () => {
+test('events are popped by deadline, then in insertion order', async () => {
   const property = fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
     const queue = new EventQueue();
     const all: SimEvent[] = [];
@@ -45,5 +45,5 @@ test('events are popped by deadline, then in insertion order', () => {
       expect(queue.size).toBe(waiting.size);
     }
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { csvFormat } from '../../../src/cli/consume/csv-format.ts';
 import { schemaDeserializer } from '../../../src/cli/consume/schema-deserializer.ts';
@@ -219,7 +219,9 @@ test('what consume prints is read back', async () => {
     note: fc.constantFrom(null, '', 'NULL', '\\N', 'NA', ' t ', '2.000', 'a\\n'),
     data: fc.constantFrom(null, '', 'NULL', 'null'),
   });
-  const { rows, values } = await read(JSON.stringify(fc.sample(row, 60)), { input: 'json-array' });
+  const { rows, values } = await read(JSON.stringify(await fc.sample(row, { numRuns: 60 })), {
+    input: 'json-array',
+  });
   const place = { topic: 't', partition: 0, offset: 0, timestamp: 0, leaderEpoch: 0, headers: [], key: null };
   for (const csvSeparator of [',', '\t', ';'])
     for (const isStrict of [false, true]) {

@@ -1,7 +1,7 @@
 /** `produce --input csv`, and that it reads what `consume --format csv` prints. */
 
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type CsvOutputOptions, csvFormat } from '../../../src/cli/consume/csv-format.ts';
 import { chunked, type Options, produced, sourceOf } from '../support/input.ts';
@@ -97,7 +97,7 @@ test('any text survives printing and reading, and no cell begins a formula under
   const rows = fc.array(fc.record({ a: cell, b: cell }), { minLength: 1, maxLength: 3 });
   const separators = fc.constantFrom(',', ';', '\t');
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       rows,
       separators,
       fc.boolean(),

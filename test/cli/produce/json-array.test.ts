@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { chunked, produced, sourceOf } from '../support/input.ts';
 
@@ -27,7 +27,7 @@ test.each([
 test('any array is read as JSON.parse reads it, in chunks of any size', async () => {
   const arrays = fc.array(fc.jsonValue({ maxDepth: 2, stringUnit: 'grapheme' }), { maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(arrays, fc.nat(2), fc.integer({ min: 1, max: 40 }), async (items, indent, size) => {
+    fc.property(arrays, fc.nat(2), fc.integer({ min: 1, max: 40 }), async (items, indent, size) => {
       const values = await read(JSON.stringify(items, null, indent), size);
       expect(values).toEqual(items.map((item) => JSON.stringify(item)));
     }),
@@ -38,7 +38,7 @@ test('any array is read as JSON.parse reads it, in chunks of any size', async ()
 test('random tokens are accepted exactly if JSON.parse accepts them', async () => {
   const token = fc.constantFrom('{', '}', '[]', ',', ',', ':', '"a"', '"', '\\', '1', 'null', ' ', '\n');
   await fc.assert(
-    fc.asyncProperty(fc.array(token, { maxLength: 6 }), async (tokens) => {
+    fc.property(fc.array(token, { maxLength: 6 }), async (tokens) => {
       const text = `[${tokens.join('')}]`;
       const expected = await (async () => JSON.stringify(JSON.parse(text)))().catch(() => 'rejected');
       expect(

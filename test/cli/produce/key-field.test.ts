@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sourceOf } from '../../../src/cli/produce/key-field.ts';
 import { produced } from '../support/input.ts';
@@ -20,11 +20,11 @@ test('a key that would change is rejected', async () => {
   await expect(key('{"id":1,"id":2}')).rejects.toThrow('the key "id" occurs twice');
 });
 
-test('the source text of a field agrees with JSON.parse for any formatting', () => {
+test('the source text of a field agrees with JSON.parse for any formatting', async () => {
   const space = fc.constantFrom('', ' ', '\t', '\r\n ');
   const name = fc.constantFrom('id', 'a', '"', '\\', '{', 'id:', '__proto__', '');
   const member = fc.tuple(name, fc.jsonValue({ maxDepth: 3 }), space, fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(member, { minLength: 1 }), (members) => {
       const written = members.map(([each, value, gap, isLong]) => {
         const quoted = JSON.stringify(each).replace('i', isLong ? '\\u0069' : 'i');

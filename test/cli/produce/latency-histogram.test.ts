@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LatencyHistogram } from '../../../src/cli/produce/latency-histogram.ts';
 
-test('percentiles agree with those of the sorted list, to within two percent', () => {
-  fc.assert(
+test('percentiles agree with those of the sorted list, to within two percent', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0.01, max: 1e6, noNaN: true }), { minLength: 1 }),
       fc.integer({ min: 1, max: 100 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { linesOf } from '../../../src/cli/produce/lines.ts';
 
@@ -31,7 +31,7 @@ async function split(
 test('lines do not depend on chunk boundaries', async () => {
   const line = fc.string({ unit: fc.constantFrom('a', 'é', ' ', '\t') });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(line),
       fc.constantFrom('\n', '\r\n'),
       fc.array(fc.nat()),
@@ -55,7 +55,7 @@ test('an overlong line is rejected with its line number', async () => {
 test('a delimiter of any length is found across chunk boundaries', async () => {
   const piece = fc.string({ unit: fc.constantFrom('a', '=', '\n', '\r') });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(piece),
       fc.constantFrom('\0', '==>', '\0\0'),
       fc.array(fc.nat()),

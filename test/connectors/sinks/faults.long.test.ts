@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Odradek, string } from '../../../src/client/node.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
@@ -52,7 +52,7 @@ test('each record is stored or rejected exactly once despite failures, rebalance
   timeout: 240_000,
 }, async () => {
   await fc.assert(
-    fc.asyncProperty(history, mode, async (steps, onFailure) => {
+    fc.property(history, mode, async (steps, onFailure) => {
       const topic = `faults-${runs++}`;
       await client.admin().createTopic({ name: topic, partitions: PARTITIONS });
       const data = new SharedData();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { jsonValueOf } from '../../../src/connectors/sinks/json-value.ts';
 import { parseJson, printJson } from '../../../src/values/json.ts';
@@ -20,8 +20,8 @@ const EDGES = [
   ...[500, 501, 502, 50_000].flatMap((depth) => [nested(depth, ''), nested(depth, '1')]),
 ];
 
-test('the shortcut for JSON yields what parseJson does', () => {
-  fc.assert(
+test('the shortcut for JSON yields what parseJson does', async () => {
+  await fc.assert(
     fc.property(fc.json(), (json) => {
       expect(outcomeOf(() => jsonValueOf(json).value)).toEqual(outcomeOf(() => parseJson(json)));
     }),

@@ -1,6 +1,6 @@
 /** A copy equals its table for any order of the partitions, with compaction, restarts and a stalled process. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { stateOf } from '../../../src/connectors/postgres/sql-states.ts';
 import { postgres } from '../../../src/connectors/sinks/postgres/index.ts';
@@ -91,7 +91,7 @@ describe.skipIf(!hasPostgres)('the copy of a table (needs PostgreSQL)', () => {
   ])('mode: %s, %s table', async (mode, origin) => {
     await server.sql('CREATE EXTENSION IF NOT EXISTS citext');
     const turn = fc.record({ at: fc.nat(2), size: fc.integer({ min: 1, max: 4 }), compacts: fc.boolean() });
-    const check = fc.asyncProperty(steps, fc.array(turn, { minLength: 5 }), async (given, turns) => {
+    const check = fc.property(steps, fc.array(turn, { minLength: 5 }), async (given, turns) => {
       const table = `copy${runs++}`;
       const { logs, type, expected } = historyOf(given, mode === 'copy');
       fc.pre(expected.length > 0);

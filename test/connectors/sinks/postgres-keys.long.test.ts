@@ -1,6 +1,6 @@
 /** A real source, streams and the PostgreSQL sink agree on which row a key means. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type SinkConfig, sink } from '../../../src/connectors/sinks/index.ts';
 import { count, mean, type StreamsApp, session, streams } from '../../../src/streams/index.ts';
@@ -287,7 +287,7 @@ describe.skipIf(!hasPostgres)('keys from a source through streams to a sink (nee
       },
     );
     const connection = await f.connect();
-    for (const query of fc.sample(statements('t', ALL_COLUMNS), { numRuns: 120, seed: 1 }))
+    for (const query of await fc.sample(statements('t', ALL_COLUMNS), { numRuns: 120, seed: 1 }))
       await connection.query(query);
     await f.sql('INSERT INTO u SELECT * FROM t');
     const p = pipeline(f);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseExact } from '../../../src/core/client/exact-json.ts';
 import { hasJava } from '../../compat/kafka-jars.ts';
@@ -36,7 +36,7 @@ describe.skipIf(!hasPostgres || !hasJava)(
       const f = await fixture(TYPES + createTable('t', COMMON_COLUMNS), { format: 'debezium' });
       const db = await f.connect();
       const statement = statements('t', COMMON_COLUMNS);
-      for (const each of fc.sample(statement, 100)) await db.query(each);
+      for (const each of await fc.sample(statement, { numRuns: 100 })) await db.query(each);
       // Debezium reads a table in its physical order.
       await db.query('CLUSTER t USING t_pkey');
       await f.follow();
@@ -44,7 +44,7 @@ describe.skipIf(!hasPostgres || !hasJava)(
       const engine = startEngine(f.url, 'events', (line) => theirs.push(line));
       onTestFinished(() => engine.stop());
       await expect.poll(() => theirs.length, { timeout: 120_000 }).toBe((await f.records()).length);
-      for (const queries of fc.sample(fc.array(statement), 100))
+      for (const queries of await fc.sample(fc.array(statement), { numRuns: 100 }))
         for (const each of ['BEGIN', ...queries, 'COMMIT']) await db.query(each);
 
       const ours = (await f.records()).map(({ key, value }) => `[${key},${value}]`);

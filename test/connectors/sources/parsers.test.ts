@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { outbox } from '../../../src/connectors/outbox/index.ts';
 import { parseMessage } from '../../../src/connectors/outbox/message.ts';
@@ -15,9 +15,9 @@ function expectResultOr(kind: new (...args: never[]) => Error, parse: () => unkn
   }
 }
 
-test('an LSN survives its text form, and is confirmed exactly', () => {
+test('an LSN survives its text form, and is confirmed exactly', async () => {
   expect(lsnText(0x1_0000_00abn)).toBe('1/AB');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.bigInt(0n, 2n ** 64n - 1n),
       (lsn) => statusUpdate(lsnOf(lsnText(lsn)), 0, false).readBigUInt64BE(9) === lsn,
@@ -25,20 +25,20 @@ test('an LSN survives its text form, and is confirmed exactly', () => {
   );
 });
 
-test('a truncated or random replication message fails with a RangeError', () => {
+test('a truncated or random replication message fails with a RangeError', async () => {
   const message = (body: string) => Buffer.from(`w${'\0'.repeat(24)}${body}`, 'latin1');
   const update = message('U\0\0\0\x07K\0\x02t\0\0\0\x011nN\0\x02un');
   expect(decode(update)).toMatchObject({ oid: 7, before: ['1', undefined], after: [undefined, null] });
   for (let length = 0; length < update.length; length++)
     expect(() => decode(update.subarray(0, length))).toThrow(RangeError);
   const bodies = fc.string({ unit: fc.constantFrom(...'BCIUDRTMKONtnu\0\0\0\0\x01\xff'), size: 'medium' });
-  fc.assert(
+  await fc.assert(
     fc.property(bodies, (body) => expectResultOr(RangeError, () => decode(message(body)))),
     { numRuns: 500 },
   );
 });
 
-test('arrays and composite values keep every character, and other text fails with a ValueError', () => {
+test('arrays and composite values keep every character, and other text fails with a ValueError', async () => {
   const text: DataType = { name: 'text', base: 0, modifier: -1, element: 0, delimiter: ',', attributes: [] };
   const types = new Map(
     [
@@ -56,10 +56,10 @@ test('arrays and composite values keep every character, and other text fails wit
     expectResultOr(ValueError, () => read(2, `{${item}`));
     expectResultOr(ValueError, () => read(3, `(${item}`));
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
-test('a random outbox message is parsed, or fails with a ValueError', () => {
+test('a random outbox message is parsed, or fails with a ValueError', async () => {
   const names = fc.constantFrom(
     ...'topic queue key value valueBase64 headers id jobId at delayMs priority replace bullmq backoff receipt rerun'.split(
       ' ',
@@ -68,7 +68,7 @@ test('a random outbox message is parsed, or fails with a ValueError', () => {
   const messages = fc
     .dictionary(names, fc.jsonValue(), { maxKeys: 2 })
     .map((fields) => Buffer.from(JSON.stringify({ queue: 'q', value: 1, ...fields })));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(messages, fc.uint8Array()), (bytes) =>
       expectResultOr(ValueError, () => parseMessage(bytes)),
     ),

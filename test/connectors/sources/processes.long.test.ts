@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import pg from 'pg';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
@@ -48,14 +48,14 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
     );
     const statement = fc.oneof(...tables.map((name) => statements(name, ALL_COLUMNS)));
     const first = await f.connect();
-    for (const each of fc.sample(statement, 400)) await first.query(each);
+    for (const each of await fc.sample(statement, { numRuns: 400 })) await first.query(each);
     const source = await launch(f, 'is active');
 
     const pool = new pg.Pool({ connectionString: f.url })
       .on('error', () => {})
       .on('connect', (db) => db.on('error', () => {}));
     onTestFinished(() => pool.end());
-    const transactions = fc.sample(fc.array(statement, { maxLength: 6 }), 600).entries();
+    const transactions = (await fc.sample(fc.array(statement, { maxLength: 6 }), { numRuns: 600 })).entries();
     /** Runs transactions on three connections. Each that commits increments the counter. */
     const load = (connections: pg.PoolClient[]) =>
       Promise.all(

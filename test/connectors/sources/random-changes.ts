@@ -1,6 +1,6 @@
 /** Random statements over all common column types. */
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { QueryConfig } from 'pg';
 
 /** Generators of values, by SQL type. */

@@ -1,5 +1,5 @@
 /** Random migrations under random writes and restarts. POSTGRES_BIN selects the version, and ROUNDS the length. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFailed, test } from 'vitest';
 import { outbox } from '../../../src/connectors/outbox/index.ts';
 import { sink } from '../../../src/connectors/sinks/index.ts';
@@ -15,7 +15,7 @@ describe.skipIf(!hasPostgres)('a source under random migrations (needs PostgreSQ
   test(
     'no statement fails, the outbox never stalls, and each topic and its copy equal the table',
     async () => {
-      const numbers = fc.sample(fc.noBias(fc.nat()), 500 * ROUNDS).values();
+      const numbers = (await fc.sample(fc.noBias(fc.nat()), { numRuns: 500 * ROUNDS })).values();
       const pick: Pick = (choices) =>
         choices[(numbers.next().value ?? 0) % choices.length] as (typeof choices)[0];
       const is18 = Number(await servers.postgres.sql('SHOW server_version_num')) >= 180_000;

@@ -1,6 +1,6 @@
 /** A PostgreSQL sink rebuilds the table from the topic of a source, or stops with a remedy. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { fileKeys } from '../../../src/connectors/sinks/files/settings.ts';
 import { FileStore } from '../../../src/connectors/sinks/files/store.ts';
@@ -156,7 +156,7 @@ describe.skipIf(!hasPostgres)('a table through a source and a sink (needs Postgr
     );
     const db = await f.connect();
     await f.follow();
-    for (const each of fc.sample(statements('t', columns), 200)) await db.query(each);
+    for (const each of await fc.sample(statements('t', columns), { numRuns: 200 })) await db.query(each);
     await expectCopy(f, (await startSink(f)).done);
     await expectCopy(f, (await startSink(f, { mode: 'copy', table: 'own' })).done, 'own');
     await expectCopy(f, (await startSink(f, { mode: 'copy', table: 'made' })).done, 'made', 'pair');
@@ -295,7 +295,7 @@ describe.skipIf(!hasPostgres)('a table through a source and a sink (needs Postgr
     );
     const db = await f.connect();
     await f.follow();
-    for (const each of fc.sample(statements('t', ALL_COLUMNS), 100)) await db.query(each);
+    for (const each of await fc.sample(statements('t', ALL_COLUMNS), { numRuns: 100 })) await db.query(each);
     await f.sql("INSERT INTO u VALUES (''), (repeat('x', 600)); DELETE FROM u; TRUNCATE t");
     await f.caughtUp();
     const topics = ['t', 'u'].map((table) => `${f.name}.public.${table}`);

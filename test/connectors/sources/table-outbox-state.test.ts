@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   isDelivered,
@@ -23,7 +23,7 @@ const step = fc.tuple(
   fc.nat(5),
 );
 
-test('the state holds exactly the delivered rows, through late commits, failovers and rewinds', () => {
+test('the state holds exactly the delivered rows, through late commits, failovers and rewinds', async () => {
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     let state: OutboxState = { version: 1, micros: 0, delivered: [] };
     let server = 1;
@@ -56,5 +56,5 @@ test('the state holds exactly the delivered rows, through late commits, failover
       );
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });

@@ -23,13 +23,13 @@ test('the checkpoints of a restored state never move the slot back', () => {
   expect(retention.confirmable).toBe(0x20n);
 });
 
-test('the slot serves every backup within the retention, or since the time that an early release has named', () => {
+test('the slot serves every backup within the retention, or since the time that an early release has named', async () => {
   const commit = fc.record({
     ms: fc.oneof(fc.integer({ min: 1, max: 60 }), fc.integer({ min: 1, max: 1_000 })),
     bytes: fc.oneof(fc.nat(50), fc.nat(1_500), fc.nat(10_000)),
     restarts: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(commit, { size: 'medium' }), (commits) => {
       const checkpoints: Checkpoint[] = [];
       const history = [{ atMs: 0, lsn: 0n }];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import type { Metafile } from 'esbuild';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as browser from '../../../src/client/browser.ts';
 import * as node from '../../../src/client/node.ts';
@@ -59,7 +59,7 @@ test('the errors of odradek/live have the same messages and advice in a browser 
   }
 });
 
-test('a node reads what the msgpack encoder of browsers writes', () => {
+test('a node reads what the msgpack encoder of browsers writes', async () => {
   const numbers = [
     fc.integer({ min: -200, max: 200 }),
     fc.integer(),
@@ -73,7 +73,7 @@ test('a node reads what the msgpack encoder of browsers writes', () => {
     fc.uint8Array(),
     ...numbers,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(scalar, { maxLength: 20, size: 'max' })), (tree) => {
       expect(readMsgpack(packArrays(tree, 4).subarray(4))).toEqual(tree);
     }),

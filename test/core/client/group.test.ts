@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Consumer } from '../../../src/core/client/consumer/consumer.ts';
 import { runs } from '../../runs.ts';
@@ -173,7 +173,7 @@ test('a member rejoins when OffsetFetch reports that it was removed', async () =
 
 test('no partition has two owners at a time, and in the end each has one', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.nat(),
       fc.integer({ min: 1, max: 6 }),
       fc.array(eventArbitrary, { maxLength: 12 }),

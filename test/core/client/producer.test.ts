@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ClientError, DeliveryError } from '../../../src/core/client/errors.ts';
 import { Producer } from '../../../src/core/client/producer/producer.ts';
@@ -357,7 +357,7 @@ const eventArbitrary: fc.Arbitrary<Event> = fc.record({
 
 test('whatever brokers do, each send settles once, and each acknowledged record is in the log once, in order', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.nat(),
       fc.array(faultArbitrary, { minLength: 1, maxLength: 60 }),
       fc.array(eventArbitrary, { maxLength: 6 }),

@@ -1,6 +1,6 @@
 /** Tests the client's transaction state machine against the coordinator's, over a lossy network. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   type ProducerIdentity,
@@ -156,8 +156,8 @@ function codeOf(call: () => void): string | undefined {
   }
 }
 
-test('client and coordinator agree on what was committed, and every error indicates how to recover', () => {
-  fc.assert(
+test('client and coordinator agree on what was committed, and every error indicates how to recover', async () => {
+  await fc.assert(
     fc.property(calls, (list) => {
       const world = new World();
       for (const { call, outcome } of list) codeOf(() => world[call](outcome));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PrefixTree } from '../../../src/core/platform/text/prefix-tree.ts';
 
@@ -8,10 +8,10 @@ function matches<Value>(tree: PrefixTree<Value>, key: string): Value[] {
   return found;
 }
 
-test('after any insertions and removals, the tree finds what a scan finds, shortest first', () => {
+test('after any insertions and removals, the tree finds what a scan finds, shortest first', async () => {
   const text = fc.stringMatching(/^[ab]{0,6}$/);
   const changes = fc.array(fc.tuple(text, fc.boolean()), { maxLength: 80, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, text, (updates, key) => {
       const tree = new PrefixTree<string>();
       for (const [prefix, isStored] of updates) tree.update(prefix, () => (isStored ? prefix : undefined));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type TextEncoding, textOf, utf8Of } from '../../../src/core/platform/text/text-encoding.ts';
 
@@ -21,7 +21,7 @@ async function read(bytes: Uint8Array, encoding?: TextEncoding, cuts?: readonly 
 
 test('a byte order mark selects the encoding, regardless of chunk boundaries', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.string({ unit: 'binary' }), fc.array(fc.nat()), async (text, cuts) => {
+    fc.property(fc.string({ unit: 'binary' }), fc.array(fc.nat()), async (text, cuts) => {
       const marked = `\ufeff${text}`;
       for (const bytes of [Buffer.from(marked), Buffer.from(marked, 'utf16le'), utf16be(marked)]) {
         expect(await read(bytes, 'windows-1252', cuts)).toBe(text);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AbortedBatches } from '../../../src/core/protocol/reading/aborted-batches.ts';
 import { readBatchHeader, stampBatch } from '../../../src/core/protocol/records/record-batch.ts';
@@ -10,8 +10,8 @@ const steps = fc.array(
   { maxLength: 40 },
 );
 
-test('exactly the batches of aborted transactions are skipped, wherever a fetch begins', () => {
-  fc.assert(
+test('exactly the batches of aborted transactions are skipped, wherever a fetch begins', async () => {
+  await fc.assert(
     fc.property(steps, fc.nat(40), (list, from) => {
       const batches: { header: ReturnType<typeof readBatchHeader>; isAborted: boolean }[] = [];
       const open = new Map<number, number[]>();

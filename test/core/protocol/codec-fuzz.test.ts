@@ -1,6 +1,6 @@
 /** For any input, decoding throws only `ProtocolError` and never allocates based on an unchecked length. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { AnyApi } from '../../../src/core/protocol/api.ts';
 import {
@@ -68,10 +68,10 @@ const tree = fc.letrec((tie) => ({
 })).node;
 
 describe.each(apis)('%s', (_name, each) => {
-  test('corrupt messages', () => {
+  test('corrupt messages', async () => {
     const request = anyValue(each.request).map((body) => join(encodeRequest(each, 0, 7, 'c', body)));
     const response = anyValue(each.response).map((body) => join(encodeResponse(each, 7, body)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(request, response), corruptions, (bytes, mutations) => {
         const corrupted = corrupt(bytes, mutations);
         checkDecoding(corrupted, each);
@@ -81,8 +81,8 @@ describe.each(apis)('%s', (_name, each) => {
     );
   });
 
-  test('messages truncated at any byte', () => {
-    for (const body of fc.sample(anyValue(each.request), { numRuns: 3, seed: each.key })) {
+  test('messages truncated at any byte', async () => {
+    for (const body of await fc.sample(anyValue(each.request), { numRuns: 3, seed: each.key })) {
       const bytes = join(encodeRequest(each, 0, 7, 'client', body));
       for (let length = 0; length < bytes.length; length += 1 + Math.floor(bytes.length / 200)) {
         const truncated = bytes.subarray(0, length);
@@ -91,8 +91,8 @@ describe.each(apis)('%s', (_name, each) => {
     }
   });
 
-  test('well-formed heads of another shape', () => {
-    fc.assert(
+  test('well-formed heads of another shape', async () => {
+    await fc.assert(
       fc.property(tree, (body) => {
         checkDecoding(framed(packArrays([[each.key, 0, 1, null], body])), each);
         checkDecoding(framed(packArrays(body)), each);
@@ -102,9 +102,9 @@ describe.each(apis)('%s', (_name, each) => {
   });
 });
 
-test('random bytes', () => {
+test('random bytes', async () => {
   const [each] = declaredApis.values();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
       if (each) checkDecoding(bytes, each);
       if (each) checkDecoding(framed(bytes), each);

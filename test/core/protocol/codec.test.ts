@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyApi, api } from '../../../src/core/protocol/api.ts';
 import {
@@ -45,8 +45,8 @@ const apis: readonly (readonly [string, AnyApi])[] = [...declaredApis.values()].
 const cuts = fc.array(fc.nat(), { maxLength: 5 });
 
 describe.each(apis)('%s', (_name, each) => {
-  test('a request round-trips with any part boundaries', () => {
-    fc.assert(
+  test('a request round-trips with any part boundaries', async () => {
+    await fc.assert(
       fc.property(
         anyValue(each.request),
         fc.option(fc.string({ maxLength: 20 })),
@@ -61,8 +61,8 @@ describe.each(apis)('%s', (_name, each) => {
     );
   });
 
-  test('a response round-trips with any part boundaries', () => {
-    fc.assert(
+  test('a response round-trips with any part boundaries', async () => {
+    await fc.assert(
       fc.property(anyValue(each.response), cuts, (body, at) => {
         const frame = decodeResponseHeader(resplit(encodeResponse(each, -1, body), at));
         expect(frame.correlationId).toBe(-1);

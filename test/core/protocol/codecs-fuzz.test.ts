@@ -3,7 +3,7 @@
  * size limit.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { COMPRESSION, type CompressionId, setCodec } from '../../../src/core/protocol/codecs/compression.ts';
@@ -32,7 +32,7 @@ const plain = new TextEncoder().encode(seedText.repeat(900));
 test.each(cases)('$name, $kind: corrupt streams', async ({ load, name }) => {
   const codec = await load(COMPRESSION[name]);
   const packed = codec.compress(plain);
-  fc.assert(
+  await fc.assert(
     fc.property(corrupt, fc.double({ min: 0, max: 1, noNaN: true }), (edits, cut) => {
       const bytes = packed.slice(0, Math.max(1, Math.ceil(packed.length * (cut < 0.3 ? cut * 3 : 1))));
       // Put most of the corruption in the headers at the start.
@@ -51,7 +51,7 @@ test.each(cases)('$name, $kind: corrupt streams', async ({ load, name }) => {
 test.each(cases)('$name, $kind: random bytes after a valid prefix', async ({ load, name }) => {
   const codec = await load(COMPRESSION[name]);
   const packed = codec.compress(plain);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 24 }), fc.uint8Array({ maxLength: 400 }), (kept, tail) => {
       const bytes = new Uint8Array([...packed.subarray(0, kept), ...tail]);
       try {
@@ -69,7 +69,7 @@ test.each(cases)('$name, $kind: a corrupt batch fails with CORRUPT_MESSAGE', asy
   const builder = new RecordBatchBuilder({ sizeBytesMax: 100_000, compression: COMPRESSION[name] });
   for (let i = 0; i < 100; i++) builder.tryAppend({ timestamp: i, key: null, value: plain.subarray(0, 300) });
   const batch = builder.build();
-  fc.assert(
+  await fc.assert(
     fc.property(corrupt, (edits) => {
       const bytes = batch.slice();
       for (const { at, byte } of edits) bytes[61 + (at % (bytes.length - 61))] = byte;

@@ -1,7 +1,7 @@
 /** Tests the native and JavaScript codecs against each other and against the output of other implementations. */
 
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import { nativeZstd } from '../../../src/core/platform/native-codecs.ts';
@@ -143,8 +143,8 @@ const content = fc.oneof(
     .map((words) => utf8(words.join(''))),
 );
 
-test.each(names)("%s: each implementation reads the other's output", (name) => {
-  fc.assert(
+test.each(names)("%s: each implementation reads the other's output", async (name) => {
+  await fc.assert(
     fc.property(content, (bytes) => {
       for (const writer of kinds) {
         const packed = codec(writer, name).compress(bytes);

@@ -1,5 +1,5 @@
 import { crc32c as native } from '@node-rs/crc32';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { crc32c, crc32cJs, setCrc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
 
@@ -19,8 +19,8 @@ test.each([
   expect(crc32c(bytes)).toBe(expected);
 });
 
-test('any range of any bytes has the checksum that the native implementation computes', () => {
-  fc.assert(
+test('any range of any bytes has the checksum that the native implementation computes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(), fc.nat(), (bytes, a, b) => {
       const start = a % (bytes.length + 1);
       const end = start + (b % (bytes.length - start + 1));

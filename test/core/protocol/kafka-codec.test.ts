@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyApi, api } from '../../../src/core/protocol/api.ts';
 import { ZERO_UUID } from '../../../src/core/protocol/bytes/uuid.ts';
@@ -50,8 +50,8 @@ const readRequest = (each: AnyApi, bytes: Uint8Array) =>
   decodeKafkaRequestBody(each, decodeKafkaRequestHeader(bytes));
 
 describe.each(versions)('%s version %i', (_name, version, each) => {
-  test('a request round-trips with the fields of this version', () => {
-    fc.assert(
+  test('a request round-trips with the fields of this version', async () => {
+    await fc.assert(
       fc.property(anyValue(each.request), fc.option(fc.string({ maxLength: 20 })), (body, clientId) => {
         const read = decodeKafkaRequestHeader(frame(encodeKafkaRequest(each, version, 7, clientId, body)));
         expect(read).toMatchObject({ apiKey: each.key, apiVersion: version, correlationId: 7, clientId });
@@ -61,8 +61,8 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
     );
   });
 
-  test('a response round-trips with the fields of this version', () => {
-    fc.assert(
+  test('a response round-trips with the fields of this version', async () => {
+    await fc.assert(
       fc.property(anyValue(each.response), (body) => {
         const read = decodeKafkaResponse(each, version, frame(encodeKafkaResponse(each, version, -5, body)));
         expect(read).toEqual({ correlationId: -5, body: kafkaView(each.response, version, body) });
@@ -75,8 +75,8 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
 describe.each([...declaredApis.values()].filter(({ kafka }) => kafka))('$name', (each) => {
   const newest = each.kafka?.versions[1] ?? 0;
 
-  test('both encodings decode to the same value when optional fields are omitted', () => {
-    fc.assert(
+  test('both encodings decode to the same value when optional fields are omitted', async () => {
+    await fc.assert(
       fc.property(anyDraft(each.request), anyDraft(each.response), (request, response) => {
         const inMsgpack = decodeRequestBody(
           each,

@@ -3,7 +3,7 @@
  * fixture.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { AnyApi } from '../../../src/core/protocol/api.ts';
 import {
@@ -119,13 +119,13 @@ describe.each(versions.map((golden) => [golden.message, golden.version, golden] 
       expect([...frame.keys()].filter((length) => !isRejected(length))).toEqual([]);
     });
 
-    test('with bit flips and heavier corruption', () => {
+    test('with bit flips and heavier corruption', async () => {
       for (let at = 0; at < frame.length; at++) {
         const flipped = frame.slice();
         flipped[at] = (flipped[at] as number) ^ (1 << ((at * 5) & 7));
         checkDecoding(golden, flipped);
       }
-      fc.assert(
+      await fc.assert(
         fc.property(corruptions, (mutations) => checkDecoding(golden, corrupt(frame, mutations))),
         { numRuns: runs(30) },
       );

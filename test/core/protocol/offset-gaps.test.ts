@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   countOffsets,
@@ -15,13 +15,13 @@ test('a gap grows with the time that was lost, within bounds', () => {
   expect(resumeOffsetAfter(0, Number.POSITIVE_INFINITY)).toBe(1e11);
 });
 
-test('counting and shifting agree with a list of the offsets that were not skipped', () => {
+test('counting and shifting agree with a list of the offsets that were not skipped', async () => {
   const offset = fc.integer({ min: 0, max: 30 });
   const origin = fc.record({
     endOffsets: fc.tuple(offset),
     resumeOffsets: fc.array(offset, { maxLength: 1 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(origin, { maxLength: 4 }), offset, offset, (origins, from, to) => {
       const gaps = gapsOf(origins, 0);
       const kept = [...Array(100).keys()].filter((each) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   lastOffsetOf,
@@ -34,8 +34,8 @@ const producers = fc.record({
   baseSequence: fc.nat(0x7fffffff),
 });
 
-test('a batch decodes to the records it was built of', () => {
-  fc.assert(
+test('a batch decodes to the records it was built of', async () => {
+  await fc.assert(
     fc.property(records, producers, (input, producer) => {
       const batch = batchOf(input, producer);
       const header = verifyBatch(batch);
@@ -56,8 +56,8 @@ test('a batch decodes to the records it was built of', () => {
   );
 });
 
-test('offset and leader epoch are stamped outside the checksum', () => {
-  fc.assert(
+test('offset and leader epoch are stamped outside the checksum', async () => {
+  await fc.assert(
     fc.property(records, fc.nat(2 ** 40), fc.nat(0x7fffffff), (input, baseOffset, epoch) => {
       const batch = batchOf(input);
       stampBatch(batch, 0, baseOffset, epoch);
@@ -69,8 +69,8 @@ test('offset and leader epoch are stamped outside the checksum', () => {
   );
 });
 
-test('the producer may be stamped after the batch was built', () => {
-  fc.assert(
+test('the producer may be stamped after the batch was built', async () => {
+  await fc.assert(
     fc.property(records, producers, (input, producer) => {
       const late = batchOf(input);
       stampProducer(late, 0, producer);
@@ -79,8 +79,8 @@ test('the producer may be stamped after the batch was built', () => {
   );
 });
 
-test('log append time replaces the timestamp of every record', () => {
-  fc.assert(
+test('log append time replaces the timestamp of every record', async () => {
+  await fc.assert(
     fc.property(records, fc.nat(2 ** 45), (input, now) => {
       const batch = batchOf(input);
       stampAppendTime(batch, 0, now);
@@ -90,8 +90,8 @@ test('log append time replaces the timestamp of every record', () => {
   );
 });
 
-test('batches are split at their bounds, and a partial last one is ignored', () => {
-  fc.assert(
+test('batches are split at their bounds, and a partial last one is ignored', async () => {
+  await fc.assert(
     fc.property(
       fc.array(records, { maxLength: 4 }),
       fc.double({ min: 0, max: 0.99, noNaN: true }),

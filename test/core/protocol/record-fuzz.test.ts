@@ -2,7 +2,7 @@
  * For any input, batch parsing throws only its typed errors and never allocates based on an unchecked length.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readInt32, writeInt32 } from '../../../src/core/protocol/bytes/bytes.ts';
 import { crc32c } from '../../../src/core/protocol/bytes/crc32c.ts';
@@ -52,8 +52,8 @@ function fixLengthAndCrc(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-test('random bytes', () => {
-  fc.assert(
+test('random bytes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       readEverything(bytes);
       readEverything(fixLengthAndCrc(bytes));
@@ -62,8 +62,8 @@ test('random bytes', () => {
   );
 });
 
-test('corrupt batches', () => {
-  fc.assert(
+test('corrupt batches', async () => {
+  await fc.assert(
     fc.property(records, corruptions, (input, mutations) => {
       const bytes = corrupt(batchOf(input), mutations);
       readEverything(bytes);
@@ -73,8 +73,8 @@ test('corrupt batches', () => {
   );
 });
 
-test('any bit flip in the checksummed range is detected', () => {
-  fc.assert(
+test('any bit flip in the checksummed range is detected', async () => {
+  await fc.assert(
     fc.property(records, fc.nat(), (input, bit) => {
       const bytes = batchOf(input);
       const at = FIELD.crc + ((bit >> 3) % (bytes.length - FIELD.crc));

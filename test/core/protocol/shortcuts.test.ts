@@ -1,6 +1,6 @@
 /** Checks that generated code and pooled bytes change no result. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { compileKafka } from '../../../src/core/protocol/encoding/kafka-compiler.ts';
 import { KafkaReader } from '../../../src/core/protocol/encoding/kafka-reader.ts';
@@ -45,13 +45,13 @@ function outcomes(schema: Schema<unknown>, value: unknown, kafkaVersion: number 
   ];
 }
 
-test('the codecs of all APIs work alike where code generation is forbidden', () => {
+test('the codecs of all APIs work alike where code generation is forbidden', async () => {
   const forbidden = vi.fn(() => {
     throw new EvalError('Code generation from strings disallowed for this context');
   });
   for (const { name, request, response, kafka } of declaredApis.values()) {
     for (const schema of [request, response]) {
-      const [value] = fc.sample(anyDraft(schema), 1);
+      const [value] = await fc.sample(anyDraft(schema), { numRuns: 1 });
       const unrolled = outcomes(schema, value, kafka?.versions[1]);
       vi.stubGlobal('Function', new Proxy(Function, { construct: forbidden }));
       const looped = outcomes(schema, value, kafka?.versions[1]);

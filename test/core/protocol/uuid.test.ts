@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   isUuid,
@@ -10,8 +10,8 @@ import {
 
 const sixteen = fc.uint8Array({ minLength: 16, maxLength: 16 });
 
-test('16 bytes are 22 characters of base64url, and back', () => {
-  fc.assert(
+test('16 bytes are 22 characters of base64url, and back', async () => {
+  await fc.assert(
     fc.property(sixteen, (bytes) => {
       const uuid = uuidFromBytes(bytes);
       expect(uuid).toBe(Buffer.from(bytes).toString('base64url'));
@@ -21,8 +21,8 @@ test('16 bytes are 22 characters of base64url, and back', () => {
   );
 });
 
-test('a new id is a version 4 UUID without a leading dash, and its input is not modified', () => {
-  fc.assert(
+test('a new id is a version 4 UUID without a leading dash, and its input is not modified', async () => {
+  await fc.assert(
     fc.property(sixteen, (bytes) => {
       const before = bytes.slice();
       const uuid = uuidFrom(bytes);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readUtf8, utf8Bytes, writeUtf8 } from '../../../src/core/protocol/bytes/utf8.ts';
 import {
@@ -25,8 +25,8 @@ const steps = Array.from({ length: 54 }, (_, bit) => 2 ** bit).flatMap((step) =>
 ]);
 const safe = fc.oneof(fc.maxSafeInteger(), fc.constantFrom(...steps.filter(Number.isSafeInteger)));
 
-test('varlongs are zigzag, seven bits a byte', () => {
-  fc.assert(
+test('varlongs are zigzag, seven bits a byte', async () => {
+  await fc.assert(
     fc.property(safe, (value) => {
       const bytes = new Uint8Array(10);
       const end = writeVarlong(bytes, 0, value);
@@ -40,8 +40,8 @@ test('varlongs are zigzag, seven bits a byte', () => {
   );
 });
 
-test('varints are the same for 32 bits', () => {
-  fc.assert(
+test('varints are the same for 32 bits', async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(fc.integer(), fc.constantFrom(...steps.filter((step) => (step | 0) === step))),
       (value) => {
@@ -65,13 +65,13 @@ test('overlong, out-of-range and truncated values are corrupt', () => {
   expect(() => new VarintReader(int64Max, 0, 10).varlong()).toThrow('beyond 2^53');
 });
 
-test('strings are encoded as standard UTF-8', () => {
+test('strings are encoded as standard UTF-8', async () => {
   const text = fc.oneof(
     fc.string({ unit: 'binary', maxLength: 60 }),
     fc.string({ unit: 'grapheme' }),
     fc.string(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(text, fc.constantFrom('\ud800', 'x\udc00\ud800y', '\ufeffmark')), (value) => {
       const expected = new TextEncoder().encode(value);
       expect(utf8Bytes(value)).toBe(expected.length);

@@ -3,7 +3,7 @@
  * malicious frames.
  */
 import { Zstd } from '@hpcc-js/wasm-zstd';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { zstdCodec } from '../../../src/core/protocol/codecs/zstd.ts';
 import { RecordBatchError } from '../../../src/core/protocol/records/record-batch.ts';
@@ -47,8 +47,8 @@ const content = fc
   });
 const level = fc.constantFrom(-5, 1, 3, 7, 16);
 
-test('frames of the reference encoder decode to their content', () => {
-  fc.assert(
+test('frames of the reference encoder decode to their content', async () => {
+  await fc.assert(
     fc.property(content, level, fc.boolean(), (bytes, level, isStreamed) => {
       const frame = isStreamed ? streamed(bytes, level) : reference.compress(bytes, level);
       expect(Buffer.compare(decompress(frame, bytes.length), bytes)).toBe(0);
@@ -57,9 +57,9 @@ test('frames of the reference encoder decode to their content', () => {
   );
 });
 
-test('a mutated frame decodes within the limit, or fails with a typed error', () => {
+test('a mutated frame decodes within the limit, or fails with a typed error', async () => {
   const mutations = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 30, maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(content, level, mutations, (bytes, level, changes) => {
       const frame = streamed(bytes.subarray(0, 3000), level);
       for (const [at, byte] of changes) {

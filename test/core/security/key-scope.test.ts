@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   claimsProblem,
@@ -58,10 +58,10 @@ test('without a token, sub is the name of an authenticated user', () => {
   expect(hasKeys(scopeOf(ANONYMOUS, OWN, OWN))).toBe(false);
 });
 
-test('two users never share a key', () => {
+test('two users never share a key', async () => {
   const part = textOf('a', '1', '/', '*', '\ud800', '\ufffd');
   const allows = (sub: string, key: string) => keyMatcher(scopeOf(user({ sub }), OWN, OWN))(Buffer.from(key));
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, part, part, (common, left, right, rest) => {
       const key = common + right + rest;
       expect(left !== right && allows(common + left, key) && allows(common + right, key)).toBe(false);
@@ -76,8 +76,8 @@ test('two users never share a key', () => {
   );
 });
 
-test('parsing loses no character of any pattern', () => {
-  fc.assert(
+test('parsing loses no character of any pattern', async () => {
+  await fc.assert(
     fc.property(textOf('{', '}', '{a}', '*', '/', 'b'), (text) => {
       const { start, claims, isPrefix } = parseKeyPattern(text);
       expect(
@@ -154,7 +154,7 @@ test('lists and nested claims wait for their feature level', () => {
   });
 });
 
-test('with any patterns that cause no warning together, users who share no claim value share no key', () => {
+test('with any patterns that cause no warning together, users who share no claim value share no key', async () => {
   const pattern = fc
     .tuple(
       fc.constantFrom('', 'a/', 'a:', 'a/a/'),
@@ -164,7 +164,7 @@ test('with any patterns that cause no warning together, users who share no claim
     .map((parts) => parseKeyPattern(parts.join('')));
   const value = textOf('a', 'b', '/', ':');
   const claims = fc.record({ sub: value, g: fc.array(value, { maxLength: 2 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, pattern, claims, claims, (first, second, left, right) => {
       fc.pre(
         !clashOf(first, second) && left.sub !== right.sub && !left.g.some((each) => right.g.includes(each)),

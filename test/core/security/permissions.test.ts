@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import type { AclImage } from '../../../src/core/cluster/metadata/acls.ts';
 import { canonicalAddress } from '../../../src/core/platform/text/address.ts';
@@ -107,9 +107,9 @@ const acls = fc.array(
   { maxLength: 8 },
 );
 
-test('decisions are those of a model that reads every entry', () => {
+test('decisions are those of a model that reads every entry', async () => {
   const operations = fc.constantFrom('read', 'describe', 'create');
-  fc.assert(
+  await fc.assert(
     fc.property(acls, operations, fc.boolean(), (list, operation: Operation, isLenient) => {
       const permissions = new Permissions(list, { ...strict, allowEveryoneIfNoAclFound: isLenient });
       const ofTopics = list.filter(({ resourceType }) => resourceType === RESOURCE.topic);

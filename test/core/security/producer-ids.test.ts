@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import {
@@ -12,8 +12,8 @@ import {
   storedProducerId,
 } from '../../../src/core/security/producer-ids.ts';
 
-test('an owned id is a safe integer in its range, for any serial number', () => {
-  fc.assert(
+test('an owned id is a safe integer in its range, for any serial number', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.maxSafeNat(), (name, serial) => {
       const id = ownedProducerId(nodeDigests, name, serial);
       expect(Number.isSafeInteger(id) && id >= OWNED_IDS_START && id < END_USER_IDS_START).toBe(true);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backgroundPbkdf2, nodeDigests } from '../../../src/core/platform/crypto/digests.ts';
 import { nodeRandom } from '../../../src/core/platform/crypto/random.ts';
@@ -57,9 +57,9 @@ describe('SCRAM', () => {
     expect(messages.next(bytesOf('v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=')).done).toBe(true);
   });
 
-  test('accepts only the correct password, with any characters in the username and password', () => {
+  test('accepts only the correct password, with any characters in the username and password', async () => {
     const text = fc.string({ minLength: 1, maxLength: 20, unit: 'binary' });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, text, (username, password, other) => {
         expect(authenticate({ username, password }, server(password))).toBe(username);
         fc.pre(other !== password);
@@ -80,8 +80,8 @@ describe('SCRAM', () => {
     );
   });
 
-  test('arbitrary input causes an authentication failure', () => {
-    fc.assert(
+  test('arbitrary input causes an authentication failure', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), (first, last) => {
         const begun = [[bytesOf('n,,n=u,r=x'), last] as const, [first, last] as const];
         for (const messages of begun)

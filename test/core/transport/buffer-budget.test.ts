@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PrometheusMeter } from '../../../src/core/platform/metrics/prometheus.ts';
 import { BufferBudget } from '../../../src/core/transport/limits/buffer-budget.ts';
@@ -39,9 +39,9 @@ test('when the budget is exceeded, the largest connections are closed until the 
   ]);
 });
 
-test('the total is correct and within the limit for any sequence of operations', () => {
+test('the total is correct and within the limit for any sequence of operations', async () => {
   const step = fc.record({ who: fc.nat(5), bytes: fc.nat(80), closes: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const budget = new BufferBudget({ bytesMax: 100, logger: recordingLogger().logger });
       const held = new Map<number, number>();

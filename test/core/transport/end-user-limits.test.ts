@@ -1,5 +1,5 @@
 /** The rates and connections of end users, on a server whose time and connections the test controls. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type {
   Acceptor,
@@ -400,11 +400,11 @@ test('log lines are limited for each principal and for all, and every suppressed
   expect(admitted(1, () => 'eve')).toBe(1);
 });
 
-test('groups know their largest after any changes', () => {
+test('groups know their largest after any changes', async () => {
   const changes = fc.array(fc.tuple(fc.boolean(), fc.constantFrom('a', 'b', 'c'), fc.nat(5)), {
     size: 'medium',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, (all) => {
       const groups = new Groups<string>();
       const model = new Set<string>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { HttpRequest } from '../../../src/core/platform/ports.ts';
 import { type HttpCall, HttpRouter } from '../../../src/core/transport/http/http-router.ts';
@@ -74,7 +74,7 @@ describe('a request', () => {
 test('percent-encoded values round-trip, and no path or query throws', async () => {
   const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 20 });
   await fc.assert(
-    fc.asyncProperty(text, text, fc.array(fc.tuple(text, text)), async (subject, version, pairs) => {
+    fc.property(text, text, fc.array(fc.tuple(text, text)), async (subject, version, pairs) => {
       const path = `/subjects/${encodeURIComponent(subject)}/versions/${encodeURIComponent(version)}`;
       expect((await ask('GET', `${path}?${new URLSearchParams(pairs)}`)).status).toBe(200);
       expect(calls[0]?.params).toEqual({ subject, version });
@@ -99,7 +99,7 @@ test('percent-encoded values round-trip, and no path or query throws', async () 
     '\0',
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.oneof(piece, fc.string()), { maxLength: 12 }), async (pieces) => {
+    fc.property(fc.array(fc.oneof(piece, fc.string()), { maxLength: 12 }), async (pieces) => {
       expect([200, 400, 404]).toContain((await ask('GET', pieces.join(''))).status);
     }),
     { numRuns: 500 },

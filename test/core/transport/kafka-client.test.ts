@@ -64,7 +64,7 @@ test('rejects a broker that is too old', async () => {
 
 test('an invalid response fails retriably, and the next request reconnects', async () => {
   const send = await connect(0);
-  const garbage = fc.sample(fc.uint8Array({ maxLength: 40, size: 'max' }), 10);
+  const garbage = await fc.sample(fc.uint8Array({ maxLength: 40, size: 'max' }), { numRuns: 10 });
   const misdirected = Buffer.concat(encodeKafkaResponse(ListGroups, 2, 999, EMPTY));
   for (const bytes of [
     misdirected,

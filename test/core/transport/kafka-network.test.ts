@@ -1,5 +1,5 @@
 import { connect as tcpConnect } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createLogger } from '../../../src/core/platform/logging/logger.ts';
 import type { CloseReason, Connection, Logger } from '../../../src/core/platform/ports.ts';
@@ -28,10 +28,10 @@ function body(bytes: number, seed = bytes): Uint8Array {
 }
 
 describe('FrameReader', () => {
-  test('returns the same frames for any chunking of the stream', () => {
+  test('returns the same frames for any chunking of the stream', async () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 8, maxLength: 300 }), { maxLength: 12 });
     const cuts = fc.array(fc.integer({ min: 1, max: 70 }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(bodies, cuts, (expected, lengths) => {
         const stream = Buffer.concat(expected.map(framed));
         const reader = new FrameReader(300);
@@ -83,8 +83,8 @@ describe('FrameReader', () => {
     expect(() => again.next()).toThrow(message);
   });
 
-  test('random bytes yield only frames within the limit or a frame error', () => {
-    fc.assert(
+  test('random bytes yield only frames within the limit or a frame error', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 50 }), (chunks) => {
         const reader = new FrameReader(64);
         try {

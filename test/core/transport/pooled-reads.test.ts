@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../../src/core/client/cluster/rpc.ts';
 import type { Connection, ConnectionHandlers } from '../../../src/core/platform/ports.ts';
@@ -141,7 +141,7 @@ test.each(['kafka', 'webSocket'] as const)(
       onClose() {},
     }));
     let count = 0;
-    const property = fc.asyncProperty(messages, async (list) => {
+    const property = fc.property(messages, async (list) => {
       const sent = list.map(({ bytes }) => Buffer.alloc(bytes, `message ${count++};`));
       const received: Uint8Array[] = [];
       await new Promise<void>((resolve) => {

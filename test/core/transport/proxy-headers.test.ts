@@ -1,5 +1,5 @@
 /** The parsers of forwarding headers and of the PROXY protocol. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../../src/core/protocol/errors/protocol-error.ts';
 import { parseProxyHeader } from '../../../src/core/transport/tcp/proxy-protocol.ts';
@@ -30,11 +30,11 @@ test.each([
   expect(proxies.clientOf('10.0.1.1', headers)).toBeUndefined();
 });
 
-test('nothing that a client sends before the proxy appends its address makes it another client', () => {
+test('nothing that a client sends before the proxy appends its address makes it another client', async () => {
   const forged = fc.string({
     unit: fc.constantFrom('for=', '1.1.1.1', '10.0.0.2', ',', ';', '"', '\\', ' ', '[', 'proto=https', '='),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(forged, fc.option(forged, { nil: undefined }), fc.boolean(), (own, other, isStandard) => {
       const headers = isStandard
         ? { forwarded: `${own}, for=192.0.2.1`, [FOR]: other }
@@ -85,9 +85,9 @@ test.each([
   expect(() => parseProxyHeader(header)).toThrow(ProtocolError);
 });
 
-test('a changed PROXY protocol header is parsed, awaited or rejected', () => {
+test('a changed PROXY protocol header is parsed, awaited or rejected', async () => {
   const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...VALID), changes, ([header], all) => {
       const changed = Buffer.from(header);
       for (const [at, byte] of all) changed[at % changed.length] = byte;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { encodeRequest } from '../../../src/core/protocol/encoding/codec.ts';
@@ -46,7 +46,7 @@ test('no frame crashes the server or affects other clients', async () => {
     clientId: null,
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(frame, { minLength: 1, maxLength: 8 }), async (frames) => {
+    fc.property(fc.array(frame, { minLength: 1, maxLength: 8 }), async (frames) => {
       const connection = client.network.connect(
         'ws://server:1',
         { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 },
@@ -80,7 +80,7 @@ test('no response crashes the client', async () => {
   });
   const { network, clock, timers } = world.node('client').platform;
   await fc.assert(
-    fc.asyncProperty(fc.array(frame, { minLength: 1, maxLength: 4 }), async (frames) => {
+    fc.property(fc.array(frame, { minLength: 1, maxLength: 4 }), async (frames) => {
       responses = frames;
       const client = new RpcClient({
         dialer: network,

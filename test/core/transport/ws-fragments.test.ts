@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fragmentsMax, mergeSmallParts } from '../../../src/core/transport/websocket/ws-fragments.ts';
 
@@ -6,8 +6,8 @@ const part = fc
   .oneof(fc.integer({ min: 0, max: 5000 }), fc.integer({ min: 0, max: 100_000 }))
   .map((length) => new Uint8Array(length).fill(length));
 
-test('merging keeps the bytes, copies no large part of a large message, and bounds the fragments', () => {
-  fc.assert(
+test('merging keeps the bytes, copies no large part of a large message, and bounds the fragments', async () => {
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 40 }), (parts) => {
       const merged = mergeSmallParts(parts);
       const whole = Buffer.concat(parts);

@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as ws from 'ws';
 import { Slabs } from '../../../src/core/platform/slabs.ts';
@@ -56,7 +56,7 @@ const frames = fc.array(
   { maxLength: 8 },
 );
 
-test('any frames in any chunks give the same messages and errors as `ws` alone', () => {
+test('any frames in any chunks give the same messages and errors as `ws` alone', async () => {
   let bypassed = 0;
   const property = fc.property(frames, fc.array(fc.nat(40)), fc.boolean(), (list, sizes, isServer) => {
     const encoded = list.map(({ bytes, fill, isMaskWrong, maskByte, ...options }) => {
@@ -79,7 +79,7 @@ test('any frames in any chunks give the same messages and errors as `ws` alone',
       }
     }
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
   expect(bypassed).toBeGreaterThan(1000);
 });
 

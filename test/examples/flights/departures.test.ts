@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Departures } from '../../../docs/examples/flights/departures.ts';
 import { readFlights } from '../../../docs/examples/flights/flights.ts';
@@ -13,8 +13,8 @@ const of = (list: [string, number][]) => {
   return departures;
 };
 
-test('totals are unchanged by splitting, serializing and merging', () => {
-  fc.assert(
+test('totals are unchanged by splitting, serializing and merging', async () => {
+  await fc.assert(
     fc.property(rows, fc.nat(), (list, cut) => {
       const at = cut % (list.length + 1);
       const merged = Departures.fromText(of(list.slice(0, at)).toText());

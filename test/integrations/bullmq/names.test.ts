@@ -30,8 +30,8 @@ test.each([
   expect(queueNameOf(name, prefix)).toBe(queue);
 });
 
-test('every name maps to a valid queue and back, so no two share a queue', () => {
-  fc.assert(
+test('every name maps to a valid queue and back, so no two share a queue', async () => {
+  await fc.assert(
     fc.property(name, prefix, (name, prefix) => {
       const queue = queueNameOf(name, prefix);
       expect(queue).toMatch(/^[\w.-]+$/);
@@ -50,7 +50,7 @@ test('a name whose escapes are too long is in base64url, until that is too long'
   expect(() => queueNameOf(' '.repeat(148))).toThrow(expect.objectContaining({ code: 'INVALID_CONFIG' }));
 });
 
-test('every queue is shown by a name that leads back to it', () => {
+test('every queue is shown by a name that leads back to it', async () => {
   const shown = [
     'emails',
     '{mail}',
@@ -63,7 +63,7 @@ test('every queue is shown by a name that leads back to it', () => {
     'a--1B',
   ];
   expect(shown.map(parseQueueName).map(displayQueueName)).toEqual(shown);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', minLength: 1, maxLength: 30 }), (name) => {
       const queue = queueNameOf(name);
       expect(parseQueueName(displayQueueName(queue))).toBe(queue);

@@ -174,7 +174,7 @@ describe.skipIf(!project)('random calls', () => {
       };
       const sides = [open(options), open(options, odradekBackend(bull.cluster().client()))];
       const call = fc.noBias(fc.tuple(fc.constantFrom(...NAMES), fc.constantFrom(0, 0, 1), fc.nat(999)));
-      for (const [at, args] of fc.sample(call, { seed, numRuns: CALLS }).entries()) {
+      for (const [at, args] of (await fc.sample(call, { seed, numRuns: CALLS })).entries()) {
         vi.setSystemTime(Date.now() + 1_000);
         const [expected, found] = await Promise.all(sides.map((side) => side(...args, at)));
         expect(found, `call ${at}: ${args.join(' ')}`).toEqual(expected);

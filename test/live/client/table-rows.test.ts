@@ -1,16 +1,16 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { newestOf } from '../../../src/core/protocol/keys/newest-record.ts';
 import { DELETED_KEYS_MAX, TableRows } from '../../../src/live/client/table-rows.ts';
 
-test('the rows do not depend on the order in which the partitions arrive', () => {
+test('the rows do not depend on the order in which the partitions arrive', async () => {
   const write = fc.record({
     key: fc.constantFrom('a', 'b'),
     partition: fc.nat(2),
     timestamp: fc.nat(4),
     value: fc.option(fc.nat(), { nil: undefined, freq: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write), (writes) => {
       const log = writes.map((each, offset) => ({ ...each, offset }));
       const expected = ['a', 'b'].map((key) => newestOf(log.filter((each) => each.key === key))?.value);
@@ -23,14 +23,14 @@ test('the rows do not depend on the order in which the partitions arrive', () =>
   );
 });
 
-test('after the start of a log has advanced, the rows equal those of the remaining records', () => {
+test('after the start of a log has advanced, the rows equal those of the remaining records', async () => {
   const write = fc.record({
     key: fc.constantFrom('a', 'b', 'c'),
     partition: fc.nat(1),
     timestamp: fc.nat(4),
     value: fc.option(fc.nat(), { nil: undefined, freq: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write), fc.array(fc.tuple(fc.nat(1), fc.nat(10))), (writes, starts) => {
       let log = writes.map((each, offset) => ({ ...each, offset }));
       const rowsOf = (records: typeof log) => {

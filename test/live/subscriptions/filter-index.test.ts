@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FilterIndex, groupsIn } from '../../../src/live/subscriptions/filter-index.ts';
 
-test('the index finds the same readers as a comparison with every filter', () => {
+test('the index finds the same readers as a comparison with every filter', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', '\xff'), maxLength: 4 });
   const texts = fc.array(text, { maxLength: 2 });
   const reader = fc.record({ keys: texts, prefixes: texts, leaves: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(reader), text, (readers, key) => {
       const index = new FilterIndex<object>();
       for (const each of readers) index.groupOf(each).readers.add(each);

@@ -1,5 +1,5 @@
 /** Loads through the key index, and starts at the last records. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { newestFirst } from '../../../src/core/protocol/keys/newest-record.ts';
 import type { LookupPage } from '../../../src/core/protocol/messages/lookup-keys.ts';
@@ -156,7 +156,7 @@ test(
   ),
 );
 
-test('the search for the last records agrees with a merge of whole partitions, however it is paged', () => {
+test('the search for the last records agrees with a merge of whole partitions, however it is paged', async () => {
   const logs = fc.array(fc.array(fc.nat(5), { maxLength: 8 }), { minLength: 1, maxLength: 3 });
   const property = fc.property(
     logs,
@@ -193,7 +193,7 @@ test('the search for the last records agrees with a merge of whole partitions, h
       expect(new Set(sent)).toEqual(new Set(newestFirst(places.flat(), count)));
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test(

@@ -281,7 +281,7 @@ test.each([
   }
 });
 
-test('a status with any member replaced is ignored, or is read as a job that can be stored again', () => {
+test('a status with any member replaced is ignored, or is read as a job that can be stored again', async () => {
   const valid = readUtf8(
     statusRecord('a', new TrackedJob('a', 't', QUEUE, QUEUE, 1), true).value as Uint8Array,
   );
@@ -294,7 +294,7 @@ test('a status with any member replaced is ignored, or is read as a job that can
     const status = JSON.parse(valid);
     return JSON.stringify({ ...status, tracking: { ...status.tracking, ...inner }, ...outer });
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(changed, changed, fc.json(), fc.string()), (text) => {
       const job = jobIn({ value: textBytes(text), headers: [] });
       const again = job && jobIn({ value: statusRecord('a', job, true).value, headers: [] });
@@ -304,7 +304,7 @@ test('a status with any member replaced is ignored, or is read as a job that can
   );
 });
 
-test('a status with contradictory ticket fields is loaded as a job that satisfies the assertions', () => {
+test('a status with contradictory ticket fields is loaded as a job that satisfies the assertions', async () => {
   const optional = <T>(value: T) => fc.constantFrom(value, undefined);
   const tracking = fc.record({
     offset: fc.constantFrom(-1, 3),
@@ -313,7 +313,7 @@ test('a status with contradictory ticket fields is loaded as a job that satisfie
     isHeld: optional(true),
     isLeaseOpen: optional(true),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...JOB_STATES), tracking, fc.boolean(), (state, fields, hasId) => {
       const { store } = new TableWorld(true).table;
       const stored = { token: 't', topic: QUEUE, partition: 0, movedPartition: 0, ...fields };
@@ -325,7 +325,7 @@ test('a status with contradictory ticket fields is loaded as a job that satisfie
   );
 });
 
-test('options are accepted only if every member is known and valid', () => {
+test('options are accepted only if every member is known and valid', async () => {
   const names = fc.constantFrom(
     'attempts',
     'backoff',
@@ -335,7 +335,7 @@ test('options are accepted only if every member is known and valid', () => {
     'x',
   );
   const objects = fc.dictionary(names, fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.nat(5)), { maxKeys: 2 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         objects.map((each) => JSON.stringify(each)),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   advance,
@@ -47,8 +47,8 @@ function labelAt({ startOffset, ranges }: ShareProgress, offset: number): string
   return range && labelOf(range);
 }
 
-test('ranges agree with a model that stores each offset, and are as few as possible', () => {
-  fc.assert(
+test('ranges agree with a model that stores each offset, and are as few as possible', async () => {
+  await fc.assert(
     fc.property(fc.array(change), fc.nat(END), fc.nat(END), (changes, from, to) => {
       let stored: ShareProgress = { startOffset: 0, ranges: [] };
       let model = new Array<string>(END + 1).fill(UNTOUCHED);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DelayIndex } from '../../../src/queues/scheduler/delay-index.ts';
 import {
@@ -11,13 +11,13 @@ import {
 
 const byDue = (a: DueRow, b: DueRow) => a.dueMs - b.dueMs || a.offset - b.offset;
 
-test('the due table agrees with a sorted list while it grows and shrinks', () => {
+test('the due table agrees with a sorted list while it grows and shrinks', async () => {
   const step = fc.tuple(
     fc.constantFrom('add', 'add', 'add', 'delete', 'held', 'blocked', 'ready', 'unblock'),
     fc.nat(120),
     fc.nat(20),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: 'max' }), (steps) => {
       const table = new DueTable();
       const model = new Map<string, { row: DueRow; state: RowState }>();
@@ -94,13 +94,13 @@ test.each([2_000, 50_000])('a page of a table of %i rows is found by a binary se
   );
 });
 
-test('the index holds what compaction would keep, however transactions interleave', () => {
+test('the index holds what compaction would keep, however transactions interleave', async () => {
   const step = fc.tuple(
     fc.constantFrom('write', 'write', 'tombstone', 'commit', 'abort'),
     fc.integer({ min: -1, max: 2 }),
     fc.nat(2),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const index = new DelayIndex(new Uint8Array(8));
       const log: { id: string; offset: number; transaction: number; isJob: boolean; outcome: string }[] = [];

@@ -1,5 +1,5 @@
 /** Tests delay topics with an unmodified Kafka client, on nodes that enforce ACLs and authenticate each other. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CompressionTypes, Kafka, logLevel, type Message, Partitioners, type Producer } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { string } from '../../../src/client/index.ts';
@@ -88,7 +88,7 @@ test('random headers are accepted or rejected as invalid, and never stop the sch
     maxLength: 3,
   });
   const own = cluster.client().producer();
-  const outcomes = fc.sample(headers, { numRuns: 600 }).map((each, i) =>
+  const outcomes = (await fc.sample(headers, { numRuns: 600 })).map((each, i) =>
     own.send({ topic, key: `${i % 50}`, value: 'v', headers: each }).then(
       () => 'NONE',
       ({ cause }) => cause.code,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readBatchHeader, verifyBatch } from '../../../src/core/protocol/records/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/core/protocol/records/record-batch-builder.ts';
@@ -30,12 +30,12 @@ test('an ordinary batch is delivered without being parsed or copied', () => {
   expect(parsed).toEqual([]);
 });
 
-test('runs skip compacted offsets, and a trimmed batch is valid and has exactly the wanted records', () => {
+test('runs skip compacted offsets, and a trimmed batch is valid and has exactly the wanted records', async () => {
   const kept = fc.subarray([...new Array(60).keys()], { minLength: 10 });
   const cases = kept.chain((all) =>
     fc.tuple(fc.constant(all), fc.subarray(all, { minLength: 1, maxLength: 5 })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ([offsets, wanted]) => {
       const { batch, bytes } = batchOf(offsets);
       const found: number[] = [];

@@ -1,6 +1,6 @@
 /** The cores of fairness against a model that keeps a state for every offset. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseShareConfig } from '../../../src/core/cluster/metadata/group-config.ts';
 import { hasValidBits } from '../../../src/queues/metadata/packed-ranges.ts';
@@ -160,9 +160,9 @@ test('the state stays small when a key passes a backlog with which it alternates
   expect(p.turns?.rotation.bytes).toBeLessThan(110_000);
 });
 
-test('packed progress means the same as unpacked progress', () => {
+test('packed progress means the same as unpacked progress', async () => {
   const change = fc.record({ at: fc.nat(60), more: fc.nat(3), isFailure: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(0, 4070, 2 ** 40 + 1),
       fc.array(change, { maxLength: 80, size: 'max' }),
@@ -191,7 +191,7 @@ test('packed progress means the same as unpacked progress', () => {
   );
 });
 
-test('any history delivers every record, none after it has finished, and ordered keys in order', () => {
+test('any history delivers every record, none after it has finished, and ordered keys in order', async () => {
   const kinds = [
     'fetch',
     'fetch',
@@ -213,7 +213,7 @@ test('any history delivers every record, none after it has finished, and ordered
   ] as const;
   const steps = fc.array(fc.tuple(fc.constantFrom(...kinds), fc.nat(80)), { maxLength: 80, size: 'max' });
   const log = fc.array(fc.constantFrom(0, 0, 0, 1, 2, 3, NO_KEY, MARKER), { minLength: 81, maxLength: 120 });
-  fc.assert(
+  await fc.assert(
     fc.property(log, fc.boolean(), steps, (keys, isOrdered, history) => {
       const p = new Partition(keys);
       p.isOrdered = isOrdered;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseShareConfig } from '../../../src/core/cluster/metadata/group-config.ts';
 import {
@@ -284,7 +284,7 @@ describe('a consumer that fails its whole poll', () => {
     expect(sizesOf({ ...member(), leaseId: 'worker' }, 5)).toEqual([100, 100, 100, 100, 100]);
   });
 
-  test('gives up only the bad records, in any history', () => {
+  test('gives up only the bad records, in any history', async () => {
     const step = fc.record({
       kind: fc.constantFrom('poll', 'poll', 'poll', 'poll', 'flush', 'flush', 'wait', 'failover', 'close'),
       who: fc.nat(2),
@@ -298,7 +298,7 @@ describe('a consumer that fails its whole poll', () => {
       // The consumer either releases its poll, or stops at the bad record and closes.
       failure: fc.constantFrom('release', 'close'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(setting, fc.array(step, { maxLength: 80, size: 'max' }), (given, history) => {
         const keys = unkeyed(40).map((key, offset) => (given.isOrdered ? offset % 9 : key));
         const p = partition(keys, {
@@ -347,7 +347,7 @@ describe('a consumer that fails its whole poll', () => {
   });
 });
 
-test('any history keeps locks exclusive, keys in order and finished records finished, and loses nothing', () => {
+test('any history keeps locks exclusive, keys in order and finished records finished, and loses nothing', async () => {
   const outcomes = ['accept', 'release', 'reject', 'renew', 'unprocessed'] as const;
   const step = fc.record({
     kind: fc.constantFrom(
@@ -371,7 +371,7 @@ test('any history keeps locks exclusive, keys in order and finished records fini
     size: 'max',
   });
   const steps = fc.array(step, { maxLength: 80, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(log, steps, fc.boolean(), (keyed, history, isOrdered) => {
       const keys = isOrdered ? keyed : keyed.map((key) => Math.min(key, NO_KEY));
       const p = partition(

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { packRow, unpackRow } from '../../../src/queues/trees/row-codec.ts';
 
-test('a row is read back exactly', () => {
+test('a row is read back exactly', async () => {
   const text = fc
     .tuple(
       fc.string({ unit: fc.constantFrom('\ufeff', '\ud800', '\udc00', 'a', 'é', '€', '\0'), maxLength: 3 }),
@@ -19,7 +19,7 @@ test('a row is read back exactly', () => {
     fc.constantFrom(undefined, null, true, false),
   ];
   const rows = fc.array(fc.anything({ values, maxDepth: 2, maxKeys: 3 }));
-  fc.assert(
+  await fc.assert(
     fc.property(rows, (row) => isDeepStrictEqual(unpackRow(packRow(row).slice()), row)),
     { seed: 1, numRuns: 300 },
   );

@@ -74,7 +74,7 @@ test.each(SEEDS)(
   },
 );
 
-test('keys are read back exactly, with numbers before texts', () => {
+test('keys are read back exactly, with numbers before texts', async () => {
   const numbers = fc.uniqueArray(fc.double({ noNaN: true }).map((n) => n + 0));
   const texts = fc.uniqueArray(
     fc.string({ unit: fc.constantFrom('\0', 'a', 'ý', 'þ', 'Ā', '\ud800', '\uffff') }),
@@ -88,7 +88,7 @@ test('keys are read back exactly, with numbers before texts', () => {
     ]);
     for (const part of others) expect(tree.count([part])).toBe(1);
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
 test('texts of any length are distinct keys', () => {

@@ -3,7 +3,7 @@
  * Each draft carries its own samples, so that fast-check shrinks schemas and values together.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Plan } from './application.ts';
 import type { Style } from './objects.ts';
 

@@ -1,6 +1,6 @@
 /** The property: a record arrives as the value that was sent. docs/internals/checks.md describes it. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { startCluster } from '../../../src/testing/index.ts';
 import type { Plan, Report } from './application.ts';
 import { cases } from './cases.ts';
@@ -22,7 +22,7 @@ export async function assertValuesArrive(run: Runtime, numRuns: number, origin?:
   let count = 0;
   let shrinkUntilMs = Number.POSITIVE_INFINITY;
 
-  const property = fc.asyncProperty(cases, async (given) => {
+  const property = fc.property(cases, async (given) => {
     if (performance.now() > shrinkUntilMs) return;
     const topics = { source: `source-${++count}`, target: `target-${count}` };
     const scenario = scenarioOf(given, { bootstrap, registry, ...topics });
@@ -39,6 +39,7 @@ export async function assertValuesArrive(run: Runtime, numRuns: number, origin?:
   });
   await fc.assert(property, {
     numRuns: Number(process.env.VALUE_RUNS ?? numRuns),
-    includeErrorInReport: true,
+    noDefaultPlugins: true,
+    plugins: [fc.defaultReporter({ includeErrorInReport: true })],
   });
 }

@@ -1,6 +1,6 @@
 /** The typed codecs of Avro and JSON Schema, which the command line, the sinks and the console share. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { avroCodec } from '../../../src/schemas/serdes/avro/codec.ts';
 import { Input } from '../../../src/schemas/serdes/bytes.ts';
@@ -46,9 +46,9 @@ describe('Avro', () => {
     }
   });
 
-  test('random bytes are decoded or rejected with a cause', () => {
+  test('random bytes are decoded or rejected with a cause', async () => {
     const input = fc.tuple(fc.integer({ min: 1, max: 300 }), fc.uint8Array({ maxLength: 24 }));
-    fc.assert(
+    await fc.assert(
       fc.property(input, ([seed, bytes]) => {
         try {
           printed(avro(randomAvro(seed).schema), bytes);
@@ -186,8 +186,8 @@ describe('JSON Schema', () => {
     ),
   }));
 
-  test('random values of random schemas keep every digit and the order of their keys', () => {
-    fc.assert(
+  test('random values of random schemas keep every digit and the order of their keys', async () => {
+    await fc.assert(
       fc.property(pair, ([schema, text]) => {
         const codec = json(schema);
         expect(Buffer.from(encoded(codec, text)).toString()).toBe(text);

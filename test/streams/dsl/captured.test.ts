@@ -1,6 +1,6 @@
 /** `captured` and `capturedStream` on records as the source writes them. postgres-keys.long.test.ts uses the real one. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TestDriver, type TestInput } from '../../../src/streams/index.ts';
 
@@ -34,12 +34,12 @@ function copying(options: { primaryKey?: string | string[] } = {}, views = true)
   return { driver, rows };
 }
 
-test('a row whose record key changes ends right, in any order of the partitions and across restarts', () => {
+test('a row whose record key changes ends right, in any order of the partitions and across restarts', async () => {
   const change = fc.tuple(fc.nat(1), fc.constantFrom('ada', 'bob', 'cy', null), fc.nat(1));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(change, { maxLength: 12 }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       fc.boolean(),
       (changes, choices, views) => {
         const table = new Map<number, Order>();

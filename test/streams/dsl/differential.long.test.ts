@@ -91,13 +91,15 @@ const step = fc.record({
   delay: fc.oneof(fc.constant(0), fc.nat(6), fc.nat(35)),
   restart: fc.constantFrom(false, false, false, true),
 });
-const draws = fc.sample(
-  fc.record({
-    ms: fc.integer({ min: 2, max: 12 }),
-    every: fc.nat(),
-    steps: fc.array(step, { minLength: INPUTS, maxLength: INPUTS }),
-  }),
-  { numRuns: RUNS, unbiased: true },
+const draws = await fc.sample(
+  fc.noBias(
+    fc.record({
+      ms: fc.integer({ min: 2, max: 12 }),
+      every: fc.nat(),
+      steps: fc.array(step, { minLength: INPUTS, maxLength: INPUTS }),
+    }),
+  ),
+  { numRuns: RUNS },
 );
 
 /**

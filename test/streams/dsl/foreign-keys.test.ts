@@ -1,6 +1,6 @@
 /** The foreign-key join of views, the bounds of both forms, and the report of a join that matches nothing. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { text } from '../../../src/core/client/serde.ts';
 import { json, type StreamsBuilder, TestDriver } from '../../../src/streams/index.ts';
@@ -29,7 +29,7 @@ const members =
 const folded = (changes: [string | null, unknown][]) =>
   Object.fromEntries([...new Map(changes)].filter(([, value]) => value !== null));
 
-test('the result equals the join of the tables, whichever upstream task is faster', () => {
+test('the result equals the join of the tables, whichever upstream task is faster', async () => {
   const team = fc.constantFrom('a', 'b', 'c');
   const action = fc.oneof(
     fc.tuple(
@@ -40,11 +40,11 @@ test('the result equals the join of the tables, whichever upstream task is faste
     fc.tuple(fc.constant('teams'), team, fc.option(fc.record({ name: fc.constantFrom('x', 'y') }))),
     fc.nat(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom('join', 'leftJoin'),
       fc.array(action, { maxLength: 40, size: 'max' }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       (kind, actions, choices) => {
         const t = tasksOf(members(kind), true);
         const tables = { users: new Map<string, User>(), teams: new Map<string, Team>() };

@@ -1,6 +1,6 @@
 /** Groups that follow SQL, and aggregates over changing tables. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   type Aggregator,
@@ -27,7 +27,7 @@ import { foldOutput, groupBy, watchSets } from './support.ts';
 
 type Row = { group?: string | null; n: number | null };
 
-test('the aggregates of a changing table equal those of its current rows', () => {
+test('the aggregates of a changing table equal those of its current rows', async () => {
   const row = fc.record({
     group: fc.constantFrom('a', 'null', null),
     n: fc.option(fc.integer({ min: -30, max: 30 })),
@@ -70,7 +70,7 @@ test('the aggregates of a changing table equal those of its current rows', () =>
       expect(foldOutput(driver, 'out', output)).toEqual(new Map(expected));
     }
   });
-  fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: 25 });
 });
 
 test('an empty group leaves nothing in the store, and a change touches few entries of a large one', () => {
@@ -315,7 +315,7 @@ test('a fold of a table subtracts, and aggregates that cannot are rejected', () 
   expect(() => top(0, x)).toThrow('limit');
 });
 
-test('sort keys have the order of their ranks, in both directions', () => {
+test('sort keys have the order of their ranks, in both directions', async () => {
   const number = fc.oneof(
     fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.integer({ min: -12, max: 12 }),
@@ -333,5 +333,5 @@ test('sort keys have the order of their ranks, in both directions', () => {
     expect(orderOf([d, ascending(a)], [c, ascending(b)], true)).toBe(byText || byNumber);
     expect(orderOf([a], [null], true)).toBe(-1);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });

@@ -1,6 +1,6 @@
 /** Long integers, and values that JSON would lose. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   type Aggregator,
@@ -60,7 +60,7 @@ test('a result that no type holds fails the record, and leaves the aggregate as 
   expect(aggregated(mean(same), [1, 10n ** 400n])).toEqual({ value: 1, errors });
 });
 
-test('the sum of a grouped table is exact after any changes of its rows', () => {
+test('the sum of a grouped table is exact after any changes of its rows', async () => {
   const change = fc.tuple(
     fc.constantFrom('a', 'b'),
     fc.option(fc.oneof(fc.bigInt(-NS, NS), fc.bigInt(-9n, 9n))),
@@ -79,7 +79,7 @@ test('the sum of a grouped table is exact after any changes of its rows', () => 
     const total = [...new Map(all).values()].reduce<bigint>((sum, value) => sum + (value ?? 0n), 0n);
     expect(driver.rows('total')[0].value).toBe(total);
   });
-  fc.assert(property, { seed: 1, numRuns: 30 });
+  await fc.assert(property, { seed: 1, numRuns: 30 });
 });
 
 test('keys, rows, output and errors hold bigints', () => {

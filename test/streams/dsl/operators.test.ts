@@ -142,8 +142,8 @@ describe('windows', () => {
     .array(fc.nat(25), { maxLength: 30, size: 'max' })
     .map((times) => times.map((time, i) => time + 2 * i));
 
-  test('a sliding window holds exactly the records that arrived while it was open', () => {
-    fc.assert(
+  test('a sliding window holds exactly the records that arrived while it was open', async () => {
+    await fc.assert(
       fc.property(disordered, fc.nat(10), (times, grace) => {
         const app = collecting(sliding({ ms: 8, grace }));
         app.send('in', at('a', ...times, 999));
@@ -174,8 +174,8 @@ describe('windows', () => {
   });
 
   // https://github.com/bytewax/bytewax/issues/427
-  test('every record is in exactly one final session or is late', () => {
-    fc.assert(
+  test('every record is in exactly one final session or is late', async () => {
+    await fc.assert(
       fc.property(disordered, fc.nat(10), (times, grace) => {
         const app = collecting(session({ ms: 3, grace }));
         app.send('in', at('a', ...times, 999));
@@ -214,12 +214,12 @@ describe('joins', () => {
     ]);
   });
 
-  test('a foreign-key join and its regrouping equal a batch computation on several partitions', () => {
+  test('a foreign-key join and its regrouping equal a batch computation on several partitions', async () => {
     const batch = fc.tuple(
       fc.constantFrom('l', 'r'),
       fc.array(fc.record({ key: fc.nat(4), value: fc.option(fc.nat(4)) })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(batch), (batches) => {
         const app = new TestDriver({ partitions: 3 });
         app

@@ -20,7 +20,7 @@ const newBackend = () => new MemoryBackend('s', new MemoryBudget(1e9));
 const storeOn = (backend: MemoryBackend) =>
   new Store('s', backend, (error) => expect.unreachable(`${error}`));
 
-test('every supported value survives encoding and copying', () => {
+test('every supported value survives encoding and copying', async () => {
   const values = [
     fc.double(),
     fc.bigInt(),
@@ -30,7 +30,7 @@ test('every supported value survives encoding and copying', () => {
     fc.constantFrom(undefined, null, -0, '\ud800', true),
   ];
   const key = fc.constantFrom('$', '__proto__', 'toJSON', 'a', '');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.anything({ key, values, withMap: true, withSet: true, maxDepth: 3, maxKeys: 4 }),
       (value) => {
@@ -78,8 +78,8 @@ test('a store writes each key once, and its backend sees only committed changes'
   expect([store.get('a'), backend.get('a')]).toEqual([[0, 2], '[0,1]']);
 });
 
-test('a range is the first keys in order', () => {
-  fc.assert(
+test('a range is the first keys in order', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.string(), { size: 'medium' }),
       fc.string(),
@@ -98,8 +98,8 @@ test('a range is the first keys in order', () => {
   );
 });
 
-test('a timeline finds its oldest row after any additions and removals', () => {
-  fc.assert(
+test('a timeline finds its oldest row after any additions and removals', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(30), { size: 'medium' }), (times) => {
       const timeline = new Timeline(storeOn(newBackend()), 'w', 'start');
       const model = new Set<number>();

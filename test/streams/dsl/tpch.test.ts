@@ -1,7 +1,7 @@
 /** Nine TPC-H queries as views, compared with a batch answer while all tables change. Dates are day numbers. */
 
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   ascending,
@@ -220,7 +220,7 @@ function batchAnswers(db: Database): Record<string, unknown[][]> {
   };
 }
 
-test('the views equal the batch answers after every round of changes', () => {
+test('the views equal the batch answers after every round of changes', async () => {
   const driver = new TestDriver({ views: true, partitions: 3 });
   defineViews(driver);
   const names = Object.keys(ROWS) as Name[];
@@ -230,8 +230,8 @@ test('the views equal the batch answers after every round of changes', () => {
   for (let round = 0; round < 30; round++) {
     for (const [i, name] of names.entries()) {
       const change = fc.tuple<[Row<Name>, number]>(ROWS[name], fc.nat(5));
-      const options = { seed: 7 * round + i, numRuns: name === 'lines' ? 15 : 3, unbiased: true };
-      const records = fc.sample(change, options).map(([row, die]) => {
+      const options = { seed: 7 * round + i, numRuns: name === 'lines' ? 15 : 3 };
+      const records = (await fc.sample(fc.noBias(change), options)).map(([row, die]) => {
         const key = 'id' in row ? row.id : { part: row.part, supplier: row.supplier };
         if (die === 0) tables.get(name)?.delete(JSON.stringify(key));
         else tables.get(name)?.set(JSON.stringify(key), row);

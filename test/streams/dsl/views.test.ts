@@ -321,7 +321,7 @@ test('deleted rows leave no state', () => {
   expect(app.page()).toEqual({});
 });
 
-test('any sequence of changes, deployments and resets ends in the result of the last query', () => {
+test('any sequence of changes, deployments and resets ends in the result of the last query', async () => {
   const order = fc.record({
     owner: fc.constantFrom('ada', 'bob', 'eve'),
     amount: fc.integer({ min: 1, max: 6 }),
@@ -333,7 +333,7 @@ test('any sequence of changes, deployments and resets ends in the result of the 
     reset: fc.boolean(),
     rows: fc.dictionary(fc.constantFrom(...'12345678'), fc.option(order, { freq: 3 })),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(version, { minLength: 1, maxLength: 6 }), (versions) => {
       const app = new Deployments(above(0));
       const input: Record<string, Order | null> = {};

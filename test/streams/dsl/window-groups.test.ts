@@ -1,6 +1,6 @@
 /** Rankings and distinct counts in windows, the time of their results, and joins over one-sided intervals. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { topologyOf } from '../../../src/streams/dsl/builder.ts';
 import {
@@ -58,7 +58,7 @@ test.each([
   cumulating({ ms: 20, every: 5, grace }),
   sliding({ ms: 10, grace }),
   session({ ms: 8, grace }),
-])('top and countDistinct in $kind windows equal a batch, and leave no entries', (window) => {
+])('top and countDistinct in $kind windows equal a batch, and leave no entries', async (window) => {
   const record = fc.record({ key: fc.constantFrom('a', 'b'), value: fc.nat(7), timestamp: fc.nat(60) });
   const property = fc.property(fc.array(record, { maxLength: 25, size: 'max' }), (records) => {
     const driver = new TestDriver({ views: true, onError: 'skip' });
@@ -98,7 +98,7 @@ test.each([
     }
     expect(sets.rows().filter(([key]) => /^\uFDD1\{(?!sequence)/.test(key))).toEqual([]);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test('cumulating windows grow until their period ends, and a late record counts for the open ones', () => {
@@ -132,7 +132,7 @@ test('a commutative fold needs no order', () => {
   expect(topologyOf(driver).unordered).toEqual(['unknown']);
 });
 
-test('an outer join over any interval equals a batch', () => {
+test('an outer join over any interval equals a batch', async () => {
   const record = fc.record({ topic: fc.constantFrom('left', 'right'), timestamp: fc.nat(60) });
   const property = fc.property(fc.array(record), fc.nat(9), fc.nat(9), (given, before, after) => {
     const driver = new TestDriver();
@@ -164,5 +164,5 @@ test('an outer join over any interval equals a batch', () => {
     ).toEqual(expected.sort());
     expect(driver.metrics().recordsLate).toBe(0);
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

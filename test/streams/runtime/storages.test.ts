@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { lmdb, onDisk } from '../../../src/streams/index.ts';
 import { MemoryBackend, MemoryBudget } from '../../../src/streams/state/backend.ts';
@@ -44,7 +44,7 @@ describe.each(Object.entries({ onDisk, lmdb }))('%s', (_, storage) => {
       }
       expect([...store.keys()].sort()).toEqual([...model.keys()].sort());
     });
-    fc.assert(property, { seed: 1, numRuns: 8 });
+    await fc.assert(property, { seed: 1, numRuns: 8 });
     await opened.close();
   });
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { StateFiles } from '../../../chaos/sim/state-files.ts';
 import { CorruptionError } from '../../../src/streams/state/disk/run.ts';
@@ -14,7 +14,7 @@ const changes = fc.array(fc.tuple(text, fc.option(text, { nil: undefined, freq: 
 const sorted = (rows: Map<string, string | undefined>) =>
   [...rows].filter(([, value]) => value !== undefined).sort(([a], [b]) => (a < b ? -1 : 1));
 
-test('a table has the rows of its note, wherever the process dies', () => {
+test('a table has the rows of its note, wherever the process dies', async () => {
   const step = fc.record({ changes, credit: fc.nat(400), diesAfter: fc.nat(40), from: text });
   const property = fc.property(fc.array(step, { minLength: 30 }), (steps) => {
     const files = new StateFiles();
@@ -44,7 +44,7 @@ test('a table has the rows of its note, wherever the process dies', () => {
       expect(keys.map((key) => tables.get('t', key))).toEqual(keys.map((key) => current().get(key)));
     }
   });
-  fc.assert(property, { numRuns: 4 });
+  await fc.assert(property, { numRuns: 4 });
 });
 
 test('no corrupt byte gives a wrong row', () => {

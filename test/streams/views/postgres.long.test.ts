@@ -129,7 +129,7 @@ async function runInDriver(given: Case, judge: Judge): Promise<void> {
 }
 
 function property(run: typeof runInDriver, size: Parameters<typeof cases>[0]) {
-  return fc.asyncProperty(cases(size), (given) => {
+  return fc.property(cases(size), (given) => {
     const judge = new Judge(db, given);
     return judge.explaining(() => run(given, judge));
   });

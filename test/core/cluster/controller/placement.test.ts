@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   assignReplicas,
@@ -51,8 +51,8 @@ const requests = fc
     };
   });
 
-test('replicas span as many racks and machines as possible, and leaders and replicas are balanced', () => {
-  fc.assert(
+test('replicas span as many racks and machines as possible, and leaders and replicas are balanced', async () => {
+  await fc.assert(
     fc.property(requests, ({ request, racks, equalRacks }) => {
       const { brokers, replicationFactor } = request;
       const placed = assignReplicas(request);

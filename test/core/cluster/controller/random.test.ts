@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { MetadataImage } from '../../../../src/core/cluster/metadata/image.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../src/core/cluster/metadata/snapshot.ts';
@@ -45,7 +45,7 @@ test('invariants hold under random broker failures, ISR changes, topic changes a
   const seen = new Map<string, number>();
   const steps = fc.array(step, { maxLength: STEPS_MAX, size: 'max' });
   await fc.assert(
-    fc.asyncProperty(steps, fc.nat(), fc.nat(1000), async (random, seed, snapshotPoint) => {
+    fc.property(steps, fc.nat(), fc.nat(1000), async (random, seed, snapshotPoint) => {
       const model = new Model(seed);
       for (const each of [...prologue, ...random]) await model.step(each);
       const { h } = model;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { UnknownOutcomeError } from '../../../../src/core/cluster/controller/pending-replies.ts';
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
@@ -214,21 +214,16 @@ test('arbitrary requests get expected errors and never crash the controller', as
     newIsrWithEpochs: fc.array(fc.record({ brokerId: int, brokerEpoch: int })),
   });
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(topic, { maxLength: 3 }),
-      fc.array(wanted),
-      fc.boolean(),
-      async (topics, p, dry) => {
-        const h = new Harness();
-        const [a] = await h.startAll(1, 2, 3);
-        await h.createTopic('t');
-        await h.call(CreateTopics, { topics, timeoutMs: 1, validateOnly: dry });
-        const { topicId } = h.partition();
-        const request = { brokerId: 1, brokerEpoch: a?.epoch ?? 0, topics: [{ topicId, partitions: p }] };
-        await h.call(AlterPartition, request);
-        expect(h.crashed).toBeUndefined();
-      },
-    ),
+    fc.property(fc.array(topic, { maxLength: 3 }), fc.array(wanted), fc.boolean(), async (topics, p, dry) => {
+      const h = new Harness();
+      const [a] = await h.startAll(1, 2, 3);
+      await h.createTopic('t');
+      await h.call(CreateTopics, { topics, timeoutMs: 1, validateOnly: dry });
+      const { topicId } = h.partition();
+      const request = { brokerId: 1, brokerEpoch: a?.epoch ?? 0, topics: [{ topicId, partitions: p }] };
+      await h.call(AlterPartition, request);
+      expect(h.crashed).toBeUndefined();
+    }),
     { numRuns: 150 },
   );
 });

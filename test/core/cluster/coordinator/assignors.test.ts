@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type AssignorMember,
@@ -39,8 +39,8 @@ function moved(before: Target, after: Target): number {
 const ids = fc.uniqueArray(fc.nat(30), { minLength: 1, maxLength: 9 });
 
 describe('uniform', () => {
-  it('assigns every partition once, balances the members and moves as few partitions as possible', () => {
-    fc.assert(
+  it('assigns every partition once, balances the members and moves as few partitions as possible', async () => {
+    await fc.assert(
       fc.property(counts, ids, ids, (wanted, before, after) => {
         const partitions = new Map(Object.entries(wanted));
         const first = assignUniform(members(before, partitions.keys()), partitions);
@@ -63,8 +63,8 @@ describe('uniform', () => {
     );
   });
 
-  it('moves nothing when nothing changed', () => {
-    fc.assert(
+  it('moves nothing when nothing changed', async () => {
+    await fc.assert(
       fc.property(counts, ids, (wanted, same) => {
         const partitions = new Map(Object.entries(wanted));
         const first = assignUniform(members(same, partitions.keys()), partitions);
@@ -73,9 +73,9 @@ describe('uniform', () => {
     );
   });
 
-  it('with mixed subscriptions, assigns only to subscribers, and no single move improves the balance', () => {
+  it('with mixed subscriptions, assigns only to subscribers, and no single move improves the balance', async () => {
     const mixed = fc.array(fc.subarray(['t1', 't2', 't3'], { minLength: 1 }), { minLength: 1, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(counts, mixed, mixed, (wanted, before, after) => {
         const partitions = new Map(Object.entries(wanted));
         const group = (topics: string[][], previous?: Target) =>
@@ -109,8 +109,8 @@ describe('range', () => {
     expect([...(target.get('m2') ?? [])]).toEqual(['t1:3', 't1:4', 't2:3', 't2:4']);
   });
 
-  it("assigns every partition, and members' counts for each topic differ by at most one", () => {
-    fc.assert(
+  it("assigns every partition, and members' counts for each topic differ by at most one", async () => {
+    await fc.assert(
       fc.property(counts, ids, (wanted, group) => {
         const partitions = new Map(Object.entries(wanted));
         const target = assignRange(members(group, partitions.keys()), partitions);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runs } from '../../../runs.ts';
 import { GroupWorld, type WorldMember } from './group-world.ts';
@@ -82,15 +82,15 @@ function run(steps: readonly (readonly [number, number])[]): GroupWorld {
 }
 
 describe('GroupCoordinatorCore under random faults', () => {
-  it('never lets two members consume one partition or a committed offset decrease', () => {
-    fc.assert(
+  it('never lets two members consume one partition or a committed offset decrease', async () => {
+    await fc.assert(
       fc.property(script, (steps) => void run(steps)),
       { numRuns: runs(2000) },
     );
   });
 
-  it('converges to a complete, balanced assignment and stops writing once the faults end', () => {
-    fc.assert(
+  it('converges to a complete, balanced assignment and stops writing once the faults end', async () => {
+    await fc.assert(
       fc.property(script, (steps) => {
         const world = run(steps);
         world.settle(20_000);

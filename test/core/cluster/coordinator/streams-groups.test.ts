@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import { GroupCoordinatorCore } from '../../../../src/core/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../../src/core/cluster/coordinator/limits.ts';
@@ -524,7 +524,7 @@ test('at feature level 12 nothing new is stored, and its members can be upgraded
   expect(a.beat().status).toMatchObject([{ statusCode: STREAMS_STATUS.staleTopology }]);
 });
 
-test('no task is ever active twice or twice in a process, and groups end balanced with all standbys (KAFKA-20899)', () => {
+test('no task is ever active twice or twice in a process, and groups end balanced with all standbys (KAFKA-20899)', async () => {
   const empty = image;
   const action = fc.constantFrom(
     'beat',
@@ -575,7 +575,7 @@ test('no task is ever active twice or twice in a process, and groups end balance
     expect(all.flatMap((each) => each.has('standby'))).toHaveLength(Math.min(standbys, 3) * partitions);
     expect(all.flatMap((each) => each.has('warmup'))).toEqual([]);
   });
-  fc.assert(property, { numRuns: 20 });
+  await fc.assert(property, { numRuns: 20 });
 });
 
 test("a heartbeat response has the group's offset interval, and a recovery lag that fits its fields", () => {

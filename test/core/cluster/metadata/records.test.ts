@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RecordCodec } from '../../../../src/core/cluster/metadata/record-codec.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
@@ -114,9 +114,9 @@ describe('metadata records', () => {
     expect(METADATA_FORMAT.decode(new Uint8Array(0))).toEqual([]);
   });
 
-  test('a corrupt entry throws only ProtocolError', () => {
+  test('a corrupt entry throws only ProtocolError', async () => {
     const bytes = METADATA_FORMAT.encode(samples, PROTOCOL_VERSION);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, truncate) => {
         const corrupt = truncate ? bytes.slice(0, at + 1) : bytes.slice();
         if (!truncate) corrupt[at] = value;

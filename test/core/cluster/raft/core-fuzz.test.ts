@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runs } from '../../../runs.ts';
 import { QuorumSim } from './support/quorum-sim.ts';
@@ -80,11 +80,11 @@ function keepProposing(sim: QuorumSim, everyMs: number): void {
 }
 
 describe('the core under generated faults', () => {
-  it('is safe after every event and makes progress once the faults end', () => {
+  it('is safe after every event and makes progress once the faults end', async () => {
     let elections = 0;
     let committed = 0;
     let confirmed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(schedule, ({ faults, ...options }) => {
         const sim = new QuorumSim(options);
         keepProposing(sim, 37);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EndQuorumEpoch } from '../../../../src/core/protocol/messages/end-quorum-epoch.ts';
 import { Vote } from '../../../../src/core/protocol/messages/vote.ts';
@@ -49,7 +49,7 @@ describe('first start', () => {
 
   it('creates at most one cluster, even if nodes crash and restart during the bootstrap', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer(),
         fc.array(fc.record({ afterMs: fc.nat(60), node: fc.integer({ min: 1, max: 3 }) }), { maxLength: 12 }),
         async (seed, toggles) => {
@@ -240,7 +240,7 @@ describe('the driver', () => {
   it('applies large entries in order, although it sends pending messages first', async () => {
     const isLarge = fc.array(fc.boolean(), { minLength: 2, maxLength: 8 });
     await fc.assert(
-      fc.asyncProperty(fc.integer(), isLarge, async (seed, entries) => {
+      fc.property(fc.integer(), isLarge, async (seed, entries) => {
         const cluster = await startedCluster(seed);
         const { raft } = await cluster.untilLeader();
         const lines = entries.map((large, n) => `${n}`.padEnd(large ? 40_000 : 1));
@@ -329,7 +329,7 @@ const fault = fc.record({
 describe('real nodes on simulated machines', () => {
   it('keep every applied entry through kills, power losses and network partitions', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer(), fc.array(fault, { maxLength: 25 }), async (seed, faults) => {
+      fc.property(fc.integer(), fc.array(fault, { maxLength: 25 }), async (seed, faults) => {
         const limits = {
           snapshotEntries: 20,
           trailingEntries: 5,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { snapshotName } from '../../../../src/core/cluster/raft/snapshot-file.ts';
 import {
@@ -248,7 +248,7 @@ const operation = fc.oneof(
 describe('recovery', () => {
   it('matches an in-memory model after any sequence of appends, overwrites, snapshots, installs and restarts', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
+      fc.property(fc.array(operation, { maxLength: 40 }), async (operations) => {
         const disk = new MemoryDisk();
         // Use small files, so that they are rolled and deleted.
         const limits = { walFileBytes: 200 };

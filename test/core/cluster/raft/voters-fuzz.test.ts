@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ReplicaKey, VoterSet } from '../../../../src/core/cluster/raft/types.ts';
 import { isSame, keyOf } from '../../../../src/core/cluster/raft/types.ts';
@@ -202,15 +202,15 @@ const { VOTER_RUNS, VOTER_SEED, VOTER_PATH, VOTER_SHRINK } = process.env;
 function report<T>(run: fc.RunDetails<T>): void {
   if (!run.failed) return;
   const again = `VOTER_SEED=${run.seed} VOTER_PATH=${run.counterexamplePath} npx vitest run test/core/cluster/raft/voters-fuzz.test.ts`;
-  const message = `${fc.defaultReportMessage(run)}\n\nRepeat this case alone: ${again}\nMake it smaller: VOTER_SHRINK=1 ${again}`;
+  const message = `Failed after ${run.numRuns} runs with ${fc.stringify(run.counterexample)}\n\nRepeat this case alone: ${again}\nMake it smaller: VOTER_SHRINK=1 ${again}`;
   throw new Error(message, { cause: run.errorInstance });
 }
 
 describe('the core under generated faults, while its voters change', () => {
-  it('is safe after every event and makes progress once the faults end', () => {
+  it('is safe after every event and makes progress once the faults end', async () => {
     const seen = { added: 0, removed: 0, leaderRemoved: 0, replaced: 0, reverted: 0 };
     const numRuns = Number(VOTER_RUNS ?? runs(300));
-    fc.assert(
+    await fc.assert(
       fc.property(schedule, ({ events, ...options }) => {
         const sim = new QuorumSim(options);
         keepProposing(sim, 37);
@@ -246,7 +246,8 @@ describe('the core under generated faults, while its voters change', () => {
       {
         numRuns,
         endOnFailure: !VOTER_SHRINK,
-        reporter: report,
+        noDefaultPlugins: true,
+        plugins: [() => ({ onAllRunsComplete: report })],
         ...(VOTER_SEED ? { seed: Number(VOTER_SEED) } : {}),
         ...(VOTER_PATH ? { path: VOTER_PATH } : {}),
       },

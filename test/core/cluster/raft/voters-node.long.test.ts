@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KafkaError } from '../../../../src/core/protocol/errors/errors.ts';
 import { NodeCluster } from './support/node-cluster.ts';
@@ -52,7 +52,7 @@ describe('real nodes on simulated machines, while their voters change', () => {
     const outcomes: Outcomes = new Map();
     let replaced = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer(),
         fc.array(faultEvent, { minLength: 5, maxLength: 30 }),
         async (seed, events) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nodeDigests } from '../../../../src/core/platform/crypto/digests.ts';
 import { javascriptDigests } from '../../../../src/core/platform/crypto/sha256.ts';
@@ -6,8 +6,8 @@ import { javascriptDigests } from '../../../../src/core/platform/crypto/sha256.t
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 
-test('the JavaScript digests match node:crypto', () => {
-  fc.assert(
+test('the JavaScript digests match node:crypto', async () => {
+  await fc.assert(
     fc.property(
       bytes(300),
       bytes(100),

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import { BLOCK_BYTES, isPadding } from '../../../../src/core/platform/disk/blocks.ts';
 import { hasSafeDirectWrites } from '../../../../src/core/platform/disk/direct-appends.ts';
@@ -26,7 +26,7 @@ test('direct appends mixed with other operations leave the written data, followe
   const kind = fc.constantFrom('direct', 'direct', 'direct', 'synced', 'unsynced', 'truncate', 'reopen');
   const path = `${directory}/many`;
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.tuple(kind, bytes), { minLength: 10, maxLength: 20 }), async (steps) => {
+    fc.property(fc.array(fc.tuple(kind, bytes), { minLength: 10, maxLength: 20 }), async (steps) => {
       await nodeDisk.remove(path);
       let file = await nodeDisk.open(path, { create: true, durable: true });
       let written = Buffer.alloc(0);

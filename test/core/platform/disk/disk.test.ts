@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../../chaos/sim/world.ts';
 import { MemoryDisk } from '../../../../src/core/platform/disk/memory-disk.ts';
@@ -84,7 +84,7 @@ describe('the disk', () => {
     const base = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     let run = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
         run += 1;
         const root = `${base}/${run}`;
         const world = new SimWorld({ seed: run });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MemoryDisk } from '../../../../src/core/platform/disk/memory-disk.ts';
 
@@ -123,7 +123,7 @@ async function contents(disk: MemoryDisk): Promise<[string, number[]][]> {
 describe('MemoryDisk', () => {
   test('a power loss keeps exactly the synced directory entries and data', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
         const disk = new MemoryDisk();
         await disk.mkdir('/d');
         await disk.syncDir('/');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MemoryDisk } from '../../../../src/core/platform/disk/memory-disk.ts';
 import { WindowsDisk } from '../../../../src/core/platform/disk/windows-disk.ts';
@@ -95,7 +95,7 @@ async function play(disk: Disk, batches: readonly number[][]): Promise<unknown[]
 test('open files behave as on POSIX during concurrent renames and removals, and none is touched while open', async () => {
   const batches = fc.array(fc.array(fc.nat(799), { maxLength: 5 }), { maxLength: 20, size: 'max' });
   await fc.assert(
-    fc.asyncProperty(batches, async (steps) => {
+    fc.property(batches, async (steps) => {
       const [strict, posix] = [new StrictDisk(), new MemoryDisk()];
       const expected = await play(posix, steps);
       expect(await play(new WindowsDisk(strict, nodeTimers), steps)).toEqual(expected);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PrometheusMeter } from '../../../../src/core/platform/metrics/prometheus.ts';
 import type { Metric } from '../../../../src/core/platform/ports.ts';
@@ -17,7 +17,7 @@ test('each scrape shows the current series after additions, removals and reorder
   const escaped = (text: string) =>
     text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n').replaceAll('"', '\\"');
   await fc.assert(
-    fc.asyncProperty(fc.array(series, { maxLength: 6 }), async (scrapes) => {
+    fc.property(fc.array(series, { maxLength: 6 }), async (scrapes) => {
       const meter = new PrometheusMeter(clock);
       let now: (typeof scrapes)[number] = [];
       meter.onScrape((sample) => {

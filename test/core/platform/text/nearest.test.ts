@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nearest } from '../../../../src/core/platform/text/nearest.ts';
 
@@ -11,9 +11,9 @@ test('returns the word with the smallest edit distance, if it is close', () => {
   for (const far of ['', 'to', 'dataDir', 'limits.bytesMax']) expect(nearest(far, known)).toBeUndefined();
 });
 
-test('finds a known word with no typo or one typo', () => {
+test('finds a known word with no typo or one typo', async () => {
   const known = ['alphabet', 'numerals', 'whitespaces'];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...known), fc.nat(7), fc.constantFrom('', 'x', 'yy'), (word, at, slip) => {
       expect(nearest(word.slice(0, at) + slip + word.slice(at + 1), known)).toBe(word);
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { compilePattern, expandedSize } from '../../../../src/core/platform/text/patterns.ts';
@@ -19,9 +19,9 @@ test.each([
   expect(() => whole(pattern)).toThrow(/too large .*limits\.regexSizeMax is 10000/);
 });
 
-test('a small pattern whose automaton explodes is rejected while it matches', () => {
+test('a small pattern whose automaton explodes is rejected while it matches', async () => {
   const matches = whole('.*[a-m].{20}(.?){900}');
-  const names = fc.sample(fc.stringMatching(/^[a-z]{200}$/), { numRuns: 200 });
+  const names = await fc.sample(fc.stringMatching(/^[a-z]{200}$/), { numRuns: 200 });
   expect(() => names.forEach(matches)).toThrow(/too much work .*limits\.regexSizeMax/);
 });
 
@@ -38,10 +38,10 @@ test('a pattern matches the whole text or a part of it', () => {
 
 const PIECES = String.raw`a b . | ( ) ( ) (?: (?i) * + ? {3} {20} {2,30} {9,} {0} { } [ ] [^a] [[:alpha:]] \ \Q \E \pL \x{41} ^ $`;
 
-test("the estimate is never far below RE2's own count, and the matches are RE2's", () => {
+test("the estimate is never far below RE2's own count, and the matches are RE2's", async () => {
   const patterns = fc.array(fc.constantFrom(...PIECES.split(' ')), { maxLength: 12, size: 'max' });
   let valid = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, fc.stringMatching(/^[abA]{0,4}$/), (pieces, text) => {
       const pattern = pieces.join('');
       let compiled: RE2JS;

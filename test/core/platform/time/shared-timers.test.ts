@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Timer } from '../../../../src/core/platform/ports.ts';
 import { SharedTimers } from '../../../../src/core/platform/time/shared-timers.ts';
@@ -29,9 +29,9 @@ function start() {
   return { shared, state, pending, advance };
 }
 
-test('each timer fires once and on time, unless it was cleared', () => {
+test('each timer fires once and on time, unless it was cleared', async () => {
   const step = fc.tuple(fc.integer({ min: 1, max: 60 }), fc.option(fc.nat(), { freq: 2 }), fc.nat(2));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const { shared, state, advance } = start();
       const all: { readonly timer: Timer; readonly fired: number[]; expected: number[] }[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { TokenBucket } from '../../../../src/core/platform/time/token-bucket.ts';
 
@@ -26,8 +26,8 @@ describe('a token bucket', () => {
     expect(bucket.take(0, 1000, 100)).toBe(0);
   });
 
-  test('holds a caller that waits to the rate, for any amounts', () => {
-    fc.assert(
+  test('holds a caller that waits to the rate, for any amounts', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 1, max: 5000 }), fc.integer({ min: 0, max: 3000 })), {
           minLength: 1,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Host, PlacedPartition } from '../../../../src/core/protocol/scaling/layout.ts';
 import {
@@ -82,8 +82,8 @@ const machinesOf = ({ hosts }: Scene, replicas: readonly number[]) =>
 const allIds = ({ hosts }: Scene) => hosts.map(({ id }) => id);
 
 describe('no two replicas share a machine if there are enough machines', () => {
-  test.each([1, 2])('after a rebalance, over %i racks', (racks) => {
-    fc.assert(
+  test.each([1, 2])('after a rebalance, over %i racks', async (racks) => {
+    await fc.assert(
       fc.property(scenes(racks, 2), (scene) => {
         const all = replicasAfter(scene, rebalance(scene.partitions, scene.hosts));
         const machines = machinesOf(scene, allIds(scene));
@@ -96,8 +96,8 @@ describe('no two replicas share a machine if there are enough machines', () => {
     );
   });
 
-  test('after a drain of a cluster that was well placed', () => {
-    fc.assert(
+  test('after a drain of a cluster that was well placed', async () => {
+    await fc.assert(
       fc.property(scenes(2, 2), (scene) => {
         const before = placed(scene, replicasAfter(scene, rebalance(scene.partitions, scene.hosts)));
         const all = replicasAfter({ ...scene, partitions: before }, drain(before, scene.hosts, 1));
@@ -113,8 +113,8 @@ describe('no two replicas share a machine if there are enough machines', () => {
 });
 
 describe('rebalance', () => {
-  test('balances replicas with the minimum number of copies, and keeps the replication factor', () => {
-    fc.assert(
+  test('balances replicas with the minimum number of copies, and keeps the replication factor', async () => {
+    await fc.assert(
       fc.property(scenes(1), (scene) => {
         const moves = rebalance(scene.partitions, scene.hosts);
         const all = replicasAfter(scene, moves);
@@ -141,8 +141,8 @@ describe('rebalance', () => {
     );
   });
 
-  test('spreads replicas over as many racks as possible', () => {
-    fc.assert(
+  test('spreads replicas over as many racks as possible', async () => {
+    await fc.assert(
       fc.property(scenes(3), (scene) => {
         const all = replicasAfter(scene, rebalance(scene.partitions, scene.hosts));
         for (const replicas of all) expect(racksOf(scene, replicas)).toBe(replicas.length);
@@ -150,8 +150,8 @@ describe('rebalance', () => {
     );
   });
 
-  test('moves no replicas to or from a node that is down', () => {
-    fc.assert(
+  test('moves no replicas to or from a node that is down', async () => {
+    await fc.assert(
       fc.property(scenes(1), (scene) => {
         const hosts = scene.hosts.map((host) => (host.id === 1 ? { ...host, acceptsReplicas: false } : host));
         const all = replicasAfter(scene, rebalance(scene.partitions, hosts));
@@ -180,8 +180,8 @@ const placed = ({ partitions }: Scene, all: readonly (readonly number[])[]) =>
   partitions.map((partition, i) => ({ ...partition, replicas: all[i] ?? [] }));
 
 describe('drain', () => {
-  test('empties a node, and copies only what it holds', () => {
-    fc.assert(
+  test('empties a node, and copies only what it holds', async () => {
+    await fc.assert(
       fc.property(scenes(3), (scene) => {
         const moves = drain(scene.partitions, scene.hosts, 1);
         const all = replicasAfter(scene, moves);
@@ -206,8 +206,8 @@ describe('drain', () => {
   });
 });
 
-test('changing the replication factor keeps existing replicas where possible', () => {
-  fc.assert(
+test('changing the replication factor keeps existing replicas where possible', async () => {
+  await fc.assert(
     fc.property(scenes(3), fc.integer({ min: 1, max: 4 }), (scene, factor) => {
       const isChosen = ({ topic }: PlacedPartition) => topic === 't0';
       const all = replicasAfter(scene, changeFactor(scene.partitions, scene.hosts, isChosen, factor));

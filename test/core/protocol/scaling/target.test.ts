@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ClusterState } from '../../../../src/core/protocol/scaling/cluster-state.ts';
 import type { Host, PlacedPartition } from '../../../../src/core/protocol/scaling/layout.ts';
@@ -80,8 +80,8 @@ test('a topic with larger partitions is not left to the new nodes', () => {
   expect(spread(sizes(all.slice(0, 10), 5))).toBeLessThanOrEqual(40);
 });
 
-test('sizes differ by at most a tenth, or by little more than one partition', () => {
-  fc.assert(
+test('sizes differ by at most a tenth, or by little more than one partition', async () => {
+  await fc.assert(
     fc.property(somePartitions(fc.constant(false)), nodeCounts, (partitions, nodes) => {
       const after = sizes(balanced(partitions, hostsOf(nodes)), nodes);
       const mean = after.reduce((a, b) => a + b) / nodes;
@@ -92,8 +92,8 @@ test('sizes differ by at most a tenth, or by little more than one partition', ()
   );
 });
 
-test('a rebalance evens out the owners, keeps factors, uses all racks, and is final', () => {
-  fc.assert(
+test('a rebalance evens out the owners, keeps factors, uses all racks, and is final', async () => {
+  await fc.assert(
     fc.property(somePartitions(), nodeCounts, fc.integer({ min: 1, max: 3 }), (partitions, nodes, racks) => {
       const all = balanced(partitions, hostsOf(nodes, racks));
       expect(
@@ -123,8 +123,8 @@ test('the priorities of a queue stay together, unless only one is chosen', () =>
     ]);
 });
 
-test('one plan reaches the target, and one removes a node', () => {
-  fc.assert(
+test('one plan reaches the target, and one removes a node', async () => {
+  await fc.assert(
     fc.property(somePartitions(), nodeCounts, (partitions, nodes) => {
       const grown = scaled(stateOf(partitions, hostsOf(nodes)));
       expect(grown.voters).toHaveLength(nodes < 5 ? 3 : 5);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { uuidFromBytes } from '../../../../src/core/protocol/bytes/uuid.ts';
 import type { Schema } from '../../../../src/core/protocol/schema.ts';
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** A mutation of the input, such as a disk, a network or an attacker could cause. */
 export type Corruption =

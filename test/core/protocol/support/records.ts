@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ProducerStamp } from '../../../../src/core/protocol/records/record-batch.ts';
 import {
   RecordBatchBuilder,

@@ -122,8 +122,8 @@ export function batchOf(key = ''): Uint8Array {
 }
 
 /** Returns a request with arbitrary values, except those that would delay or suppress its response. */
-export function arbitraryRequest(api: AnyApi, draw: Draw): unknown {
-  const [request] = fc.sample(anyValue(api.request), { seed: draw.below(2 ** 31), numRuns: 1 });
+export async function arbitraryRequest(api: AnyApi, draw: Draw): Promise<unknown> {
+  const [request] = await fc.sample(anyValue(api.request), { seed: draw.below(2 ** 31), numRuns: 1 });
   const prompt = Object.keys(request as object).filter((name) => /^(maxWaitMs|acks)$|imeoutMs$/.test(name));
   return { ...(request as object), ...Object.fromEntries(prompt.map((name) => [name, 1])) };
 }

@@ -81,7 +81,7 @@ export class Prober {
     await this.callEveryNode(api, aimedRequest(api, aim()));
     await this.#send(encode(api, [aimedRequest(api, aim())], { clientId: 'node-2' }));
     await this.#send(encode(api, [aimedRequest(api, aim(), draw)]));
-    await this.#send(encode(api, [arbitraryRequest(api, draw)]));
+    await this.#send(encode(api, [await arbitraryRequest(api, draw)]));
     for (let kafkaVersion = min; kafkaVersion <= max; kafkaVersion++)
       await this.#send(encode(api, [aimedRequest(api, aim())], { kafkaVersion }));
     const { encoding, parts, kafkaVersion } = requestOf(api, draw, 5, {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { groupRecordOffsets } from '../../../../src/core/server/apis/offsets-topic/group-record-offsets.ts';
 import type { Commit } from '../../../../src/core/server/apis/offsets-topic/records.ts';
@@ -26,8 +26,8 @@ function commitsOf(steps: readonly { readonly group: number; readonly partition:
   return [...newest.values()].sort((a, b) => a.committed.logOffset - b.committed.logOffset);
 }
 
-it('each group gets one unused offset, regardless of where a fetch starts', () => {
-  fc.assert(
+it('each group gets one unused offset, regardless of where a fetch starts', async () => {
+  await fc.assert(
     fc.property(history, fc.nat(60), (steps, from) => {
       const commits = commitsOf(steps);
       const places = groupRecordOffsets(commits, 0, () => true);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../../../src/core/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../src/core/cluster/metadata/records.ts';
@@ -167,7 +167,7 @@ describe('__consumer_offsets', () => {
       { weight: 1, arbitrary: fc.tuple(fc.constant('remove'), fc.nat(1), fc.nat(3)) },
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
         resetWorld();
         apply({ type: 'CatalogueLevel', level: 4 });
         const view = new Map<string, string>();
@@ -209,7 +209,7 @@ describe('__consumer_offsets', () => {
       size: 'max',
     });
     await fc.assert(
-      fc.asyncProperty(steps, fc.boolean(), async (steps, removesTopic) => {
+      fc.property(steps, fc.boolean(), async (steps, removesTopic) => {
         resetWorld();
         apply({ type: 'CatalogueLevel', level: 24 });
         const commits = new Set<string>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { errorDetector, Rejections } from '../../../../src/core/server/apis/logging/rejections.ts';
@@ -27,10 +27,10 @@ const withErrorCodes = (value: unknown): { errorCode: number }[] =>
         ...Object.values(value).flatMap(withErrorCodes),
       ];
 
-it('the detector of each API finds exactly the responses in which a rejection is reported', () => {
+it('the detector of each API finds exactly the responses in which a rejection is reported', async () => {
   for (const api of declaredApis.values()) {
     const hasError = errorDetector(api.response);
-    for (const response of fc.sample(anyValue(api.response), { numRuns: 3, seed: 1 })) {
+    for (const response of await fc.sample(anyValue(api.response), { numRuns: 3, seed: 1 })) {
       const items = withErrorCodes(response);
       for (const failing of [undefined, ...items.slice(0, 20)]) {
         for (const item of items) item.errorCode = item === failing ? ERROR_CODE.INVALID_REQUEST : 0;

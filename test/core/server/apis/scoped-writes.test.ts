@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import type { TopicImage } from '../../../../src/core/cluster/metadata/image.ts';
@@ -79,9 +79,9 @@ test('a writer is ranked by the records that the nodes must replicate, and by it
   expect(rankAfter(30, batch(['x'], { key: 'bob/key' }))).toBe(6);
 });
 
-test('a mutated batch is rejected, or its copy is what our own encoder makes of allowed records', () => {
+test('a mutated batch is rejected, or its copy is what our own encoder makes of allowed records', async () => {
   const mutations = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(mutations, (changes) => {
       const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
       for (const timestamp of [5, 2 ** 40])

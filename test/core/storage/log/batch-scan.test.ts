@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { stampBatch } from '../../../../src/core/protocol/records/record-batch.ts';
 import {
@@ -40,9 +40,9 @@ describe('a scan', () => {
     expect(scan(a, 9)).toMatchObject({ stop: 'broken', consumedBytes: 0 });
   });
 
-  test('never throws on arbitrary bytes, nor does the search for a later batch', () => {
+  test('never throws on arbitrary bytes, nor does the search for a later batch', async () => {
     const [a] = batches(1) as [Uint8Array];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(100), fc.boolean(), (noise, at, hasBatch) => {
         const bytes = hasBatch ? Buffer.concat([noise, a, noise]) : noise;
         const { consumedBytes } = scanBatches(bytes, at, () => {});

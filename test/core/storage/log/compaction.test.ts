@@ -1,6 +1,6 @@
 /** Compaction of one log: which records are retained, and that the rest of the log's state is unchanged. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AbortedBatches } from '../../../../src/core/protocol/reading/aborted-batches.ts';
 import { ATTRIBUTE, verifyBatch } from '../../../../src/core/protocol/records/record-batch.ts';
@@ -260,7 +260,7 @@ function newestOf(records: Map<number, [string, string | null]>): Map<string, st
 
 test('reading from the log start yields the newest values after any sequence of operations', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
+    fc.property(fc.integer(), steps, async (seed, list) => {
       const node = new TestNode(seed, COMPACTED, { ...NO_CACHE, indexCacheBytesMax: 100 });
       let directory = await node.open();
       let log = await node.settle(directory.create(TOPIC, 0, node.config));

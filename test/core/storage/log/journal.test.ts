@@ -287,9 +287,9 @@ describe('the frames of a file', () => {
     }
   });
 
-  test('never lose an entry unnoticed, whichever bytes are overwritten or moved', () => {
+  test('never lose an entry unnoticed, whichever bytes are overwritten or moved', async () => {
     const at = fc.nat(file.length - 1);
-    fc.assert(
+    await fc.assert(
       fc.property(at, at, at, fc.nat(255), fc.boolean(), (target, from, to, byte, isMoved) => {
         const bytes = isMoved ? file.slice().copyWithin(target, from, to) : file.slice().fill(byte, from, to);
         const decoded = decodeFile(bytes, SALT, false);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   decodeEpochs,
@@ -57,12 +57,12 @@ describe('the leader-epoch cache', () => {
     expect(epochs.endOffsetFor(3, 20).endOffset).toBeLessThan(12);
   });
 
-  test('matches a model that stores the epoch of every offset', () => {
+  test('matches a model that stores the epoch of every offset', async () => {
     const runs = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 4 })), {
       minLength: 1,
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(runs, fc.integer({ min: 0, max: 30 }), (steps, requests) => {
         const epochs = new LeaderEpochs();
         const epochOf: number[] = [];

@@ -3,7 +3,7 @@
  * retention and crashes. After each restart, the log must be a prefix of the model and contain every
  * acknowledged record.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { stampBatch } from '../../../../src/core/protocol/records/record-batch.ts';
 import type { LogDirectory } from '../../../../src/core/storage/log/log-directory.ts';
@@ -282,7 +282,7 @@ class Run {
 for (const flush of ['sync', 'os'] as const) {
   test(`matches a model array of batches (flush=${flush})`, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer(), fc.array(step, { minLength: 5, maxLength: 40 }), async (seed, steps) => {
+      fc.property(fc.integer(), fc.array(step, { minLength: 5, maxLength: 40 }), async (seed, steps) => {
         const run = new Run(seed, flush);
         await run.open();
         for (const step of steps) await run.apply(step);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { silentMeter } from '../../../../src/core/platform/metrics/silent-meter.ts';
@@ -126,7 +126,7 @@ describe('retries of an idempotent producer', () => {
 
   test('are deduplicated for the last five batches after restarts, truncations and retention, and on a follower', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
+      fc.property(fc.integer(), steps, async (seed, list) => {
         const node = new TestNode(seed, { segmentBytes: 500 }, { tailCacheBytesMax: 300 });
         let directory = await node.open();
         let log: PartitionLog = await node.settle(directory.create(TOPIC, 0, node.config));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   ATTRIBUTE,
@@ -45,7 +45,7 @@ function logOf(transactions: readonly (readonly [records: number, isCommitted: b
 test('counts the committed records of any range, whatever was counted before or at the same time', async () => {
   const transactions = fc.array(fc.tuple(fc.integer({ min: 1, max: 5 }), fc.boolean()), { minLength: 8 });
   await fc.assert(
-    fc.asyncProperty(transactions, fc.array(fc.tuple(fc.nat(40), fc.nat(90))), async (written, ranges) => {
+    fc.property(transactions, fc.array(fc.tuple(fc.nat(40), fc.nat(90))), async (written, ranges) => {
       const { log, isCounted } = logOf(written);
       const expected = ranges.map(([from, to]) => ({
         count: isCounted.slice(from, to).filter(Boolean).length,

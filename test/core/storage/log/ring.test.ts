@@ -1,10 +1,10 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Ring } from '../../../../src/core/storage/log/reading/ring.ts';
 
-test('a ring behaves like an array, while it grows, wraps and shrinks', () => {
+test('a ring behaves like an array, while it grows, wraps and shrinks', async () => {
   const run = fc.tuple(fc.constantFrom('push', 'unshift', 'pop', 'shift'), fc.integer({ min: 1, max: 200 }));
   const property = fc.property(fc.array(run), (runs) => {
     const ring = new Ring<number>();
@@ -19,7 +19,7 @@ test('a ring behaves like an array, while it grows, wraps and shrinks', () => {
       expect(seen).toEqual([undefined, ...array, undefined]);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('items removed from a ring can be garbage collected', async () => {

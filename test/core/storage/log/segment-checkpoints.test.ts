@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../../src/core/protocol/bytes/crc32c.ts';
 import { decodeSegmentCheckpoint } from '../../../../src/core/storage/log/checkpoints/segment-checkpoint.ts';
@@ -141,7 +141,7 @@ test('a corrupt checkpoint costs only a full scan', async () => {
     expect([undefined, 10]).toContain(decodeSegmentCheckpoint(bytes, 1)?.index.endOffset);
     expect(decodeSegmentCheckpoint(valid.subarray(0, position), 1)).toBeUndefined();
   });
-  fc.assert(resealed, { numRuns: 300 });
+  await fc.assert(resealed, { numRuns: 300 });
   disk.rot(CHECKPOINT, 13);
   expect(await node.readAll(await node.reopenLog('process'))).toHaveLength(10);
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SegmentIndex } from '../../../../src/core/storage/log/segments/segment-index.ts';
 
@@ -37,8 +37,8 @@ function indexOf(placed: readonly Placed[], intervalBytes: number): SegmentIndex
   return index;
 }
 
-test('a lookup agrees with a linear scan, before and after a truncation and a round trip through files', () => {
-  fc.assert(
+test('a lookup agrees with a linear scan, before and after a truncation and a round trip through files', async () => {
+  await fc.assert(
     fc.property(sizes, fc.integer({ min: 1, max: 1000 }), fc.nat(), (list, intervalBytes, truncateAt) => {
       let placed = place(list);
       let index = indexOf(placed, intervalBytes);

@@ -61,7 +61,7 @@ test('the writer produces the documented format', async () => {
 
 test('batches and state survive a round trip, from any offset', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(0, 2 ** 40),
       fc.array(fc.nat(), { minLength: 1 }),
       fc.nat(22),
@@ -143,7 +143,7 @@ test('a fuzzed footer with a valid checksum is rejected, or still describes the 
     fc.array(fc.array(cell, { maxLength: 4 }), { maxLength: 2 }),
   );
   return fc.assert(
-    fc.asyncProperty(fc.constantFrom(...Object.keys(FOOTER), 'producers'), value, (key, changed) =>
+    fc.property(fc.constantFrom(...Object.keys(FOOTER), 'producers'), value, (key, changed) =>
       verify(assemble(DATA, { ...FOOTER, [key]: changed })).then(
         (footer) => void expect(footer).toMatchObject({ baseOffset: 10, endOffset: 14, recordCount: 4 }),
         (error) => void expect(error).toMatchObject(CORRUPT),

@@ -2,7 +2,7 @@
  * Tests the last stable offset and the aborted transactions that a log reports to `read_committed` consumers.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readBatchHeader } from '../../../../src/core/protocol/records/record-batch.ts';
 import { encodeMarker, readMarker } from '../../../../src/core/protocol/records/transaction-marker.ts';
@@ -228,7 +228,7 @@ const threeSegments: [number, [Step, number][]] = [
 
 test('the transaction state of a log matches its records after restarts, truncations and retention', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
+    fc.property(fc.integer(), steps, async (seed, list) => {
       const node = new TestNode(
         seed,
         { segmentBytes: 400 },

@@ -1,6 +1,6 @@
 /** Replicas compact independently but must agree on the newest value of each key. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import { RecordBatchBuilder } from '../../../../src/core/protocol/records/record-batch-builder.ts';
@@ -74,7 +74,7 @@ const steps = fc.array(
 
 test('each replica eventually has the newest values, including tombstones', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1 }), steps, async (seed, list) => {
+    fc.property(fc.integer({ min: 1 }), steps, async (seed, list) => {
       const cluster = await SimCluster.start({
         seed,
         logConfig: CONFIG,

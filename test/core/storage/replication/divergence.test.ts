@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
 import {
@@ -54,13 +54,13 @@ describe('truncation by leader epoch', () => {
     expect(values(a)).toEqual(values(b));
   });
 
-  test('2 to 4 elections with 0 or 1 records each converge within 3 fetches', () => {
+  test('2 to 4 elections with 0 or 1 records each converge within 3 fetches', async () => {
     // In each epoch, replica 0 or 1 is the leader and writes at most one record, which is not replicated.
     const election = fc.record({
       leads: fc.integer({ min: 0, max: 1 }),
       records: fc.integer({ min: 0, max: 1 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(election, { minLength: 2, maxLength: 4 }), (elections) => {
         const logs = [new ModelLog().write(0, -1), new ModelLog().write(0, -1)] as const;
         elections.forEach(({ leads, records }, index) => {
@@ -74,11 +74,11 @@ describe('truncation by leader epoch', () => {
     );
   });
 
-  test('any two logs of one epoch lineage converge to the leader, and never lose a common prefix', () => {
+  test('any two logs of one epoch lineage converge to the leader, and never lose a common prefix', async () => {
     const runs = fc.array(fc.tuple(fc.integer({ min: 0, max: 2 }), fc.integer({ min: 0, max: 3 })), {
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(runs, fc.nat(5), (history, logStart) => {
         const logs = [new ModelLog(), new ModelLog()] as const;
         let next = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, test } from 'vitest';
 import { runs } from '../../../runs.ts';
 import { ReplicationSim } from './support/replication-sim.ts';
@@ -39,8 +39,8 @@ describe('replication cores under any schedule', () => {
     [3, 2],
     [4, 2],
   ] as const) {
-    test(`${replicas} replicas, min.insync.replicas ${minInSyncReplicas}: invariants hold, and all converge`, () => {
-      fc.assert(
+    test(`${replicas} replicas, min.insync.replicas ${minInSyncReplicas}: invariants hold, and all converge`, async () => {
+      await fc.assert(
         fc.property(schedule, (events) => {
           const sim = new ReplicationSim(replicas, minInSyncReplicas);
           for (const event of events) sim.run(event);

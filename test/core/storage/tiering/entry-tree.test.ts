@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   EMPTY_REMOTE_LOG,
@@ -59,7 +59,7 @@ test('lookups, sizes, retention and liveness agree with a flat list of segments'
     keptBytes: fc.nat(2000),
     ageMs: fc.nat(400),
   });
-  const property = fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 3 }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 1, maxLength: 3 }), async (steps) => {
     const tier = new Tier();
     const { all, childrenOf } = tier;
     for (const { adds, trim, keptBytes, ageMs } of steps) {

@@ -36,7 +36,7 @@ async function setUp(times: readonly number[] = Array(40).fill(1), readsMax = 10
 describe('RemoteReader', () => {
   test('reads and searches by time like a scan of the batches', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.nat(20), { minLength: 12, maxLength: 12 }),
         fc.nat(23),
         fc.nat(13),
@@ -137,7 +137,7 @@ describe('ReadCache', () => {
       fc.integer({ min: 1, max: 8 }),
     );
     return fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 30 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 30 }), async (steps) => {
         const cache = new ReadCache(16, 3);
         const running: { size: number; end(isFailure: boolean): void }[] = [];
         const results: Promise<number>[] = [];

@@ -1,6 +1,6 @@
 /** Dead letters on a simulated cluster. The tests write them directly, between markers and aborted records. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import '../../../../src/queues/client/admin/queues.ts';
 import { string } from '../../../../src/client/index.ts';
@@ -245,10 +245,10 @@ test('rejects a malformed selection instead of selecting everything', async () =
   expect(await listed()).toEqual(['a']);
 });
 
-test('the removed offsets behave like a set, also after they were stored', () => {
+test('the removed offsets behave like a set, also after they were stored', async () => {
   const steps = fc.array(fc.tuple(fc.array(fc.nat(40)), fc.nat(20)));
   const all = Array.from({ length: 42 }, (_, offset) => offset);
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (changes) => {
       let removed = RemovedOffsets.NONE;
       const model = new Set<number>();

@@ -217,9 +217,9 @@ test('no random schema has a record that requires itself, because such a record 
     for (const text of randomAvroTwins(seed)) expect(text, `seed ${seed}`).not.toMatch(/"type":"T\d+"/);
 });
 
-test('avsc can read the data of schemas reported as compatible', () => {
+test('avsc can read the data of schemas reported as compatible', async () => {
   let readable = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.gen(), (seed, draw) => {
       const [first, second] = randomAvroTwins(seed);
       if (avro.incompatibilities(avro.parse(first, []), avro.parse(second, [])).length > 0) return;

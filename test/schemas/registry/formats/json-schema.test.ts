@@ -244,10 +244,10 @@ function value(schema: Schema, draw: fc.GeneratorValue): unknown {
   return draw(fc.constantFrom, 'a', 'b', 'c', 1, null, true);
 }
 
-test('Ajv accepts the data of schemas reported as compatible', () => {
+test('Ajv accepts the data of schemas reported as compatible', async () => {
   const ajv = new Ajv({ strict: false });
   let [readable, checked] = [0, 0];
-  fc.assert(
+  await fc.assert(
     fc.property(twins, fc.gen(), ([first, second], draw) => {
       const [reader, writer] = [first, second].map((schema) => jsonSchema.parse(JSON.stringify(schema), []));
       if (jsonSchema.incompatibilities(reader as never, writer as never).length > 0) return;

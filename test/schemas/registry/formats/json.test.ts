@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJson, writeJson } from '../../../../src/schemas/registry/formats/json.ts';
 
@@ -11,8 +11,8 @@ test.each([
   expect(writeJson(readJson(text))).toBe(canonical);
 });
 
-test('a schema is read as JSON.parse reads it', () => {
-  fc.assert(
+test('a schema is read as JSON.parse reads it', async () => {
+  await fc.assert(
     fc.property(fc.json({ stringUnit: 'binary' }), (text) => {
       expect(writeJson(readJson(JSON.stringify(JSON.parse(text), null, '\t')))).toBe(text);
     }),

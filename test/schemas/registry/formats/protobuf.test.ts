@@ -273,7 +273,7 @@ const INTEGERS = [
 ];
 const SCALARS = [...INTEGERS, 'bool', 'float', 'double', 'string', 'bytes'];
 
-test('another implementation reads the same values with schemas reported as compatible', () => {
+test('another implementation reads the same values with schemas reported as compatible', async () => {
   const field = fc.tuple(
     fc.constantFrom(...SCALARS),
     fc.constantFrom(...SCALARS),
@@ -281,7 +281,7 @@ test('another implementation reads the same values with schemas reported as comp
     fc.boolean(),
   );
   let readable = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(field, { minLength: 1, maxLength: 3 }), fc.constantFrom(0, 1), (fields, value) => {
       const side = (index: 0 | 1) =>
         `syntax = "proto3"; message M { ${fields

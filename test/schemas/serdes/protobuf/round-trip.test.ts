@@ -1,5 +1,5 @@
 import { fromBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeMessage } from '../../../../src/schemas/serdes/protobuf/encoder.ts';
 import { SchemaFile } from '../../../../src/schemas/serdes/protobuf/file.ts';
@@ -9,8 +9,8 @@ import { converter, served } from './support.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
-test('random messages keep their bytes through JSON text, and through the objects of the serializer', () => {
-  fc.assert(
+test('random messages keep their bytes through JSON text, and through the objects of the serializer', async () => {
+  await fc.assert(
     fc.property(randomProtobuf, ({ source, payloads }) => {
       const schema = served(source);
       const { encode, print } = converter(schema);

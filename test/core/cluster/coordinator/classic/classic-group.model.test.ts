@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClassicGroup } from '../../../../../src/core/cluster/coordinator/classic/classic-group.ts';
 import type { DelayedResponse } from '../../../../../src/core/cluster/coordinator/classic/responses.ts';
@@ -198,8 +198,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ leave: fc.nat(CLIENTS) }) },
 );
 
-test('under random joins, leaves and timeouts, members of a generation agree and the group stabilizes', () => {
-  fc.assert(
+test('under random joins, leaves and timeouts, members of a generation agree and the group stabilizes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const world = new World();
       const pick = (index: number) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { runs } from '../../../../runs.ts';
 import { TransactionWorld } from './transaction-world.ts';
@@ -34,7 +34,7 @@ function randomFrom(seed: number): () => number {
 
 it('each transaction has the same outcome in all of its partitions and offsets, and none stays open', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), async (seed) => {
+    fc.property(fc.integer(), async (seed) => {
       const { problems, partitions, attempts, committedInputs } = await run(seed);
       expect(problems).toEqual([]);
       expect(partitions.flatMap(({ open }) => open)).toEqual([]);

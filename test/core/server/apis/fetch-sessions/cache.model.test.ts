@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ERROR_CODE } from '../../../../../src/core/protocol/errors/errors.ts';
 import type { FetchSessionCache } from '../../../../../src/core/server/apis/fetch-sessions/cache.ts';
@@ -112,9 +112,9 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-it('gives a client the same view as full fetches, despite changes and other clients', () => {
+it('gives a client the same view as full fetches, despite changes and other clients', async () => {
   const steps = fc.array(fc.tuple(fc.nat(STEPS.length + 4), fc.nat(2_000)), { maxLength: 120 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (chosen) => {
       const world = new World();
       for (const [kind, pick] of chosen) STEPS[Math.min(kind, STEPS.length - 1)]?.(world, pick);
