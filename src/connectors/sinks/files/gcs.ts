@@ -9,6 +9,9 @@ import { FileStore } from './store.ts';
 /** The request timeout, after which the sink retries. */
 const REQUEST_TIMEOUT_MS = 300_000;
 
+/** Without these, version 9 of the library searches for credentials and a project even for an emulator. */
+const NO_CREDENTIALS = { apiKey: 'none', projectId: 'none' };
+
 const keys = {
   bucket: z.string().min(1).describe('The bucket to write to'),
   endpoint: z
@@ -26,7 +29,7 @@ export const gcs = kindOf({
     const { GcsObjectStore } = await import('./gcs-object-store.ts');
     const { endpoint } = settings;
     const storage = new Storage({
-      ...(endpoint === undefined ? {} : { apiEndpoint: endpoint }),
+      ...(endpoint === undefined ? {} : { apiEndpoint: endpoint, ...NO_CREDENTIALS }),
       // Disable the client library's retries, because the sink retries failed requests itself and logs each
       // retry.
       retryOptions: { autoRetry: false },
