@@ -1,5 +1,6 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises';
 import { nodeDisk } from '../../core/platform/disk/node-disk.ts';
+import { closeWithOwner } from '../../core/platform/disk/open-file.ts';
 import { type Disk, DiskError, type DiskFile } from '../../core/platform/ports.ts';
 
 /**
@@ -38,6 +39,7 @@ class ReadOnlyFile implements DiskFile {
   constructor(path: string, handle: FileHandle) {
     this.#path = path;
     this.#handle = handle;
+    closeWithOwner(this, handle);
   }
 
   async read(position: number, length: number): Promise<Uint8Array> {

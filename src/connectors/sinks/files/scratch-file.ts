@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { asError } from '../../../core/platform/as-error.ts';
 import { nodeRandom } from '../../../core/platform/crypto/random.ts';
+import { closeWithOwner } from '../../../core/platform/disk/open-file.ts';
 import { SinkError } from '../errors.ts';
 
 /**
@@ -19,15 +20,16 @@ export class ScratchFile {
 
   private constructor(handle: FileHandle) {
     this.#handle = handle;
+    closeWithOwner(this, handle);
   }
 
   static async create(): Promise<ScratchFile> {
     return attempt(async () => {
       // The file has no directory of its own, because Windows could not remove one while the file is open.
       const path = join(tmpdir(), `odradek-sink-${Buffer.from(nodeRandom.bytes(16)).toString('hex')}`);
-      const handle = await open(path, 'wx+', 0o600);
+      const file = new ScratchFile(await open(path, 'wx+', 0o600));
       await unlink(path);
-      return new ScratchFile(handle);
+      return file;
     });
   }
 

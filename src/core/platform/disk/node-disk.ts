@@ -10,7 +10,7 @@ import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { beginCall, endCall, trackCall } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
 import { DIRECTORY_MODE, FILE_MODE } from './file-modes.ts';
-import { openFile } from './open-file.ts';
+import { closeWithOwner, openFile } from './open-file.ts';
 import { removeGradually } from './removal.ts';
 
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
@@ -91,6 +91,7 @@ class NodeFile implements DiskFile {
     this.#path = path;
     this.#handle = handle;
     this.#isDurable = isDurable;
+    closeWithOwner(this, handle);
   }
 
   async read(position: number, length: number, into?: Uint8Array, mode?: 'cached'): Promise<Uint8Array> {
@@ -169,7 +170,10 @@ class NodeFile implements DiskFile {
 
   #handleFor(isDurable: boolean): FileHandle | Promise<FileHandle | undefined> {
     if (isDurable === this.#isDurable) return this.#handle;
-    this.#other ??= reopen(this.#handle, flagsFor(isDurable));
+    this.#other ??= reopen(this.#handle, flagsFor(isDurable)).then((other) => {
+      if (other) closeWithOwner(this, other);
+      return other;
+    });
     return this.#other;
   }
 

@@ -1,4 +1,4 @@
-/** Opens files that will be synced. */
+/** Opens files that will be synced, and closes files that were abandoned. */
 import { fdatasync, fsync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -6,6 +6,16 @@ import { promisify } from 'node:util';
 /** Like `open`, but also works under Yarn's Plug'n'Play, whose own class of handles cannot sync. */
 export const openFile: typeof open = (...args) =>
   process.versions.pnp === undefined ? open(...args) : open(...args).then(withSyncs);
+
+const abandoned = new FinalizationRegistry((handle: FileHandle) => void handle.close().catch(() => {}));
+
+/**
+ * Closes a file if its owner is garbage-collected first, as when a node of a test cluster is killed. Node.js ends the
+ * whole process if it collects an open handle itself (DEP0137).
+ */
+export function closeWithOwner(owner: object, handle: FileHandle): void {
+  abandoned.register(owner, handle);
+}
 
 function withSyncs(handle: FileHandle): FileHandle {
   const close = handle.close.bind(handle);
