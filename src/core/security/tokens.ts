@@ -236,7 +236,7 @@ export function groupsIn(payload: object, claimName: string, others: readonly st
 }
 
 async function verified(token: string, { issuers, clock }: TokenCheck) {
-  const { decodeJwt, jwtVerify } = await import('jose');
+  const { decodeJwt, jwtVerify } = await import('./jose.ts');
   const nowMs = clock.wallMs();
   let issuer: Issuer | undefined;
   try {

@@ -28,7 +28,7 @@ export function issuerKeys(
   let fetchedAtMs = Number.NEGATIVE_INFINITY;
   let last = { atMs: Number.NEGATIVE_INFINITY, outcome: Promise.resolve() };
   return async (header, token) => {
-    const { createRemoteJWKSet, errors, flattenedVerify } = await import('jose');
+    const { createRemoteJWKSet, errors, flattenedVerify } = await import('../../security/jose.ts');
     // Disable the `jose` library's automatic key refresh, which is not rate-limited after a failed request.
     // `refresh` below replaces it and limits every attempt.
     const never = Number.POSITIVE_INFINITY;

@@ -30,7 +30,7 @@ export function configuredKeys(
       : [secret, ...acceptedSecrets].map((each) => secretKeys(new TextEncoder().encode(each)));
   if (!first || others.length === 0) return first;
   return async (header, token) => {
-    const { flattenedVerify } = await import('jose');
+    const { flattenedVerify } = await import('../../security/jose.ts');
     // These keys have no ids, so the signature itself selects the key.
     for (const other of others) {
       const key = await other(header, token);
