@@ -32,7 +32,7 @@ const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 const HANDOVER_MS_MAX = 5000;
 
 const DEADLINE = { timeout: 30_000, interval: 20 };
-const eventually = <T>(read: () => T) => expect.poll(read, DEADLINE);
+const eventually = <T>(read: () => T) => expect.poll(() => read(), DEADLINE);
 
 /** The nodes are real processes. The browser reaches each through a proxy that can simulate a network outage. */
 describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {

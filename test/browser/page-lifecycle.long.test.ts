@@ -16,7 +16,13 @@ type Window = EventTarget & { history: { back(): void } };
 
 const RECORDS = 20;
 /** Far below the session timeout of 45 s, after which the coordinator would remove a silent member. */
-const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 15_000, interval: 20 });
+const eventually = <T>(read: () => T) => expect.poll(() => read(), { timeout: 15_000, interval: 20 });
+
+/** Playwright emulates focus, so no page is ever hidden or frozen. Only its own session, which is private, can undo that. */
+function stopEmulatingFocus(page: Page): Promise<void> {
+  const { _mainFrameSession } = Object(page)._connection.toImpl(page).delegate;
+  return _mainFrameSession._client.send('Emulation.setFocusEmulationEnabled', { enabled: false });
+}
 
 describe.skipIf(!chromium)('a page that is left (needs chromium)', () => {
   let dir: string;
@@ -34,7 +40,6 @@ describe.skipIf(!chromium)('a page that is left (needs chromium)', () => {
     await cluster.up();
     const debugPort = (await freeBasePort(1)) + 1;
     browser = await launch({ cachesPages: true, debugPort });
-    // By default, Playwright emulates focus, so that no page is ever hidden or frozen.
     const plain = await driver.connectOverCDP(`http://127.0.0.1:${debugPort}`, { noDefaults: true });
     context = plain.contexts()[0] as BrowserContext;
     node = new Odradek({ bootstrap: cluster.bootstrap });
@@ -58,6 +63,7 @@ describe.skipIf(!chromium)('a page that is left (needs chromium)', () => {
     const page = await context.newPage();
     onTestFinished(() => page.close());
     await page.goto(server.origin);
+    await stopEmulatingFocus(page);
     return {
       page,
       send,

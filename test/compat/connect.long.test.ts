@@ -12,7 +12,8 @@ const WORKERS = 2;
 const KILLS = 3;
 const LINES = 100;
 const FETCH_TIMEOUT_MS = 300_000;
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 100 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 100 });
 
 describe.skipIf(!hasJava)('Kafka Connect (needs java and maven)', () => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-connect-'));

@@ -25,7 +25,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'server-range': { 'group.protocol': 'consumer', 'group.remote.assignor': 'range' },
 };
 
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 50 });
+const eventually = <Value>(read: () => Value) => expect.poll(() => read(), { timeout: 60_000, interval: 50 });
 
 describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", () => {
   let cluster: CompatCluster;

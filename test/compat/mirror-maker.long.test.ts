@@ -19,7 +19,8 @@ const RECORDS = 1000;
 const FIRST_MS = Date.now() - 24 * 3_600_000;
 const RETENTION_MS = '604800001';
 const FETCH_TIMEOUT_MS = 300_000;
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 120_000, interval: 200 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 120_000, interval: 200 });
 
 /** The migration of a topic, and of the consumer group with the same name, between two clusters. */
 class Move {

@@ -45,7 +45,7 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     await click(`${action}…`);
     await click(action);
   };
-  const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: STEP_TIMEOUT_MS });
+  const eventually = <T>(read: () => Promise<T>) => expect.poll(() => read(), { timeout: STEP_TIMEOUT_MS });
   const counts = (queue: Queue) => eventually(() => queue.describe());
   /** Polls the texts in a column of a table. The first column is 1. */
   const column = (name: string, at: number) =>

@@ -15,7 +15,8 @@ import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 import { imageEnvironment, readConfigFile, root, runHealthCheck } from './support.ts';
 
 const TIMEOUT = { timeout: 120_000 };
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 200 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 200 });
 const get = (port: number, path: string) => fetch(`http://127.0.0.1:${port}${path}`);
 const statusOf = (port: number, path: string) =>
   get(port, path).then(

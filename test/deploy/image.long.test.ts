@@ -10,7 +10,8 @@ import { Container } from './image.ts';
 import { environmentIn, FRAMEWORKS, readConfigFile, root } from './support.ts';
 
 const TIMEOUT = { timeout: 180_000 };
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 500 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 500 });
 
 async function healthPorts() {
   const base = await freeBasePort(2);

@@ -2,7 +2,7 @@ import { afterEach, expect, test } from 'vitest';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { startBin } from '../cli/support/bin.ts';
 
-const eventually = <T>(read: () => T) => expect.poll(read, { interval: 50 });
+const eventually = <T>(read: () => T) => expect.poll(() => read(), { interval: 50 });
 const closing: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();

@@ -42,7 +42,8 @@ const SETTINGS = {
   'listener.name.ssl.scram-sha-512.sasl.jaas.config': `${MODULES}.scram.ScramLoginModule required;`,
 };
 
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 90_000, interval: 500 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 90_000, interval: 500 });
 
 /** Returns the partition, offset, timestamp, key, headers and value of each record, as kcat reads them. */
 async function kcat(bootstrap: string, topic: string, isolation = 'read_committed'): Promise<string[][]> {

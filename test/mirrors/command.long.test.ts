@@ -18,7 +18,8 @@ const ENV = ['ODRADEK_SOURCE', 'ODRADEK'].flatMap((prefix) => [
   `${prefix}_USER=mirror`,
   `${prefix}_PASSWORD=${PASSWORD}`,
 ]);
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 300 });
 
 const allow = (
   cluster: TestCluster,

@@ -16,7 +16,8 @@ const ENV = ['ODRADEK_SOURCE', 'ODRADEK'].flatMap((prefix) => [
   `${prefix}_USER=standby`,
   `${prefix}_PASSWORD=${PASSWORD}`,
 ]);
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 300 });
 
 const registryOf = ({ bootstrap }: TestCluster) => `${bootstrap.replace(/^ws/, 'http')}/registry`;
 

@@ -32,7 +32,8 @@ const SETTINGS = {
     'org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
 };
 
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 180_000, interval: 1_000 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 180_000, interval: 1_000 });
 
 /** Kafka's default validator accepts unsigned tokens. */
 function tokenOf(sub: string, lifetimeSeconds: number): string {

@@ -17,7 +17,8 @@ import { owner, security } from '../core/server/support/owner.ts';
 
 const ODRADEK = 'bin/odradek';
 const TIMEOUT = { timeout: 180_000 };
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 300 });
 
 const versionsAt = (url: string) => readRegistry(new RemoteRegistry({ url }));
 const recordOf = (name: string, type: string, field = 'a') => ({

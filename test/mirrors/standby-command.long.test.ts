@@ -14,7 +14,8 @@ const ENV = Object.entries(PASSWORDS).flatMap(([prefix, password]) => [
   `${prefix}_PASSWORD=${password}`,
 ]);
 const ROLE = { role: 'standby', name: 'orders', queue: ['mail'] } as const;
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 300 });
 
 test('a standby follows users and ACLs, but keeps its mirror and its operator', { timeout: 240_000 }, async ({
   onTestFinished,

@@ -13,7 +13,8 @@ import { owner, security } from '../core/server/support/owner.ts';
 import { QUICK_JVM } from '../counterparts/java.ts';
 
 const PASSWORD = 'a-test-password';
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 40_000, interval: 200 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 40_000, interval: 200 });
 const upTo = (length: number) => Array.from({ length }, (_, i) => i);
 
 /** Starts a process, and returns it with a function that lists the numbers after a word in its output. */

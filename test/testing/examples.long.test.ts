@@ -25,7 +25,7 @@ async function run(...args: string[]): Promise<string> {
 }
 
 test('the example for node:test runs', async () => {
-  expect(await run('--test', `${examples}/node-test/`)).toMatch(/# pass 1\n# fail 0/);
+  expect(await run('--test', `${examples}/node-test/`)).toMatch(/ pass 1\n. fail 0/);
 });
 
 test('the examples for Vitest run, one of them under fake timers', async () => {

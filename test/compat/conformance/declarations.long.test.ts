@@ -66,7 +66,7 @@ afterAll(async () => {
   await brokers?.stop();
 });
 
-const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 });
+const eventually = <T>(read: () => Promise<T>) => expect.poll(() => read(), { timeout: 30_000 });
 const entriesOf = (configs: Configs) => Object.entries(configs).map(([name, value]) => ({ name, value }));
 
 async function createTopic(name: string, configs: Configs = {}) {

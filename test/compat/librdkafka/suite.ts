@@ -13,8 +13,10 @@ import { run } from '../support.ts';
 const PACKAGE = '@confluentinc/kafka-javascript@1.11.1';
 const LIBRDKAFKA_VERSION = '2.16.0';
 const SOURCE = 'package/deps/librdkafka';
+/** RapidJSON 1.1.0 has an invalid template that nothing instantiates, which GCC rejects from version 15. */
+const LENIENT = '-Wno-template-body';
 /** Unoptimized code takes a third of the time to compile, and the tests mostly wait. */
-const FLAGS = ['--disable-optimization', '--disable-debug-symbols'];
+const FLAGS = ['--disable-optimization', '--disable-debug-symbols', `--CXXFLAGS=${LENIENT}`];
 const NEEDS =
   'g++ make libcurl4-openssl-dev libsasl2-dev libssl-dev libzstd-dev liblz4-dev zlib1g-dev rapidjson-dev';
 
@@ -34,7 +36,7 @@ const cache = resolve('node_modules/.cache/odradek');
 /** Returns true if the build dependencies are installed. */
 export function canBuild(): boolean {
   const input = HEADERS.map((header) => `#include <${header}>\n`).join('');
-  const compiled = spawnSync('g++', ['-fsyntax-only', '-x', 'c++', '-'], { input });
+  const compiled = spawnSync('g++', [LENIENT, '-fsyntax-only', '-x', 'c++', '-'], { input });
   return compiled.status === 0 && spawnSync('make', ['--version']).status === 0;
 }
 

@@ -81,7 +81,11 @@ test.skipIf(!chromium)('its pages list, show, retry, promote, clean, pause and a
   await expect.poll(() => queue.getJobState('later')).toBe('waiting');
 
   await open('?status=completed');
-  await confirm('Clean all');
+  await click('Clean all');
+  await page
+    .getByRole('button', { name: 'Clean all', exact: true })
+    .and(page.locator('[role$=dialog] *'))
+    .click();
   await expect.poll(() => queue.getCompletedCount()).toBe(0);
 
   await choose('Pause');

@@ -103,7 +103,11 @@ describe.skipIf(!current || !earlier || !hasValkey || !hasBun)('a program', { ti
     ['import', [NODE, '--import', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
     ['require', [NODE, '--require', REGISTER, 'main.cjs'], ['fork', 'thread']],
     ['statement', [NODE, 'first-import.mjs'], ['fork', 'thread']],
-    ['loader', [NODE, '--import', './loader.mjs', '--import', REGISTER, 'main.mjs'], ['fork']],
+    [
+      'loader',
+      [NODE, '--disable-warning=DEP0205', '--import', './loader.mjs', '--import', REGISTER, 'main.mjs'],
+      ['fork'],
+    ],
     ['bun-import', ['bun', '--preload', REGISTER, 'main.mjs'], ['fork', 'thread', 'ownFork', 'ownThread']],
     ['bun-require', ['bun', '--preload', REGISTER, 'main.cjs'], []],
     ['bun-statement', ['bun', 'first-import.mjs'], ['fork', 'thread']],

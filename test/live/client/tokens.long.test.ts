@@ -19,7 +19,7 @@ const sign = (sub: string, lifetime = '1h') =>
     .setProtectedHeader({ alg: 'HS256' })
     .setExpirationTime(lifetime)
     .sign(Buffer.from(secret));
-const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const eventually = <T>(read: () => T) => expect.poll(() => read(), { timeout: 30_000 });
 
 let cluster: TestCluster;
 const write = (key: string) => cluster.client().producer().send({ topic: 't', key, value: 'v' });

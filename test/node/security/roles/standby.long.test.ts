@@ -9,7 +9,8 @@ import { runBin } from '../../../cli/support/bin.ts';
 import { PASSWORD, withRoles } from '../../../core/security/roles/support.ts';
 
 const DENIED = { code: 'CLUSTER_AUTHORIZATION_FAILED' };
-const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 200 });
+const eventually = <Value>(read: () => Value) =>
+  expect.poll(() => read(), { timeout: 60_000, interval: 200 });
 
 test('a feeder copies roles, administers nothing, and loses its role with the promotion', async () => {
   const adder = { role: 'adder', name: 'mail' } as const;
