@@ -54,16 +54,19 @@ export class TransactionLoop {
     const { polls, pollsBefore, recovery } = this.#style;
     this.#handler = handler;
     this.#held = [];
+    // The positions include the discarded records until `close` has awaited the listener.
+    const mustStop = () => consumer.closed && this.#hasDiscarded;
     while (!consumer.closed) {
       for (let i = 0; pollsBefore && i < polls; i++) {
         const records = await consumer.poll(POLL_MS).catch(() => this.#process.sleep(RETRY_MS));
         this.#held.push(...(records ?? []));
       }
-      // The positions include the discarded records until `close` has awaited the listener.
-      if (consumer.closed && this.#hasDiscarded) return;
+      if (mustStop()) return;
       let error = await this.#transact(consumer, handler);
-      if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
+      if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords') {
+        if (mustStop()) return;
         error = await this.#transact(consumer, handler, true);
+      }
       if (error instanceof HandlerError && recovery === 'keepRecords') continue;
       if (error) await this.#recover(consumer, handler, error);
       this.#held = [];
