@@ -27,7 +27,7 @@ export const CORRECTIONS: readonly Correction[] = [
   {
     release: 'b49bbf1d',
     file: 'test/client/serde.test.ts',
-    name: /^json rejects a nested ({}|Error|1|NaN|Infinity|Invalid Date)/,
+    name: /^json rejects a nested ({}|Iterator|Error|1|NaN|Infinity|Invalid Date)/,
     reason: 'earlier programs send these values, so they are written with a warning unless onLoss is throw',
   },
   {
