@@ -13,7 +13,7 @@ const ROW = '{"table":"users","op":"c"}';
 const BATCHES = [['a', 'gone'], ['gone'], ['gone', 'b', 'gone'], ['gone', 'gone']];
 const TOPICS = ['table', 'shop.dead-letters'];
 
-const python = pythonWith('kafka-python', '2.0.2', 'kafka');
+const python = pythonWith('kafka-python', '2.0.6', 'kafka');
 /** Prints the keys up to the end of a partition. Like most deserializers, this one fails on the value of a marker. */
 const READ_TO_END = `
 import sys

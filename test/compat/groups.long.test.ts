@@ -66,7 +66,7 @@ const clients: Record<string, StartMember | undefined> = {
   'confluent-consumer': confluent({ 'group.protocol': 'consumer' }),
   'confluent-consumer-static': confluent({ 'group.protocol': 'consumer' }, true),
   'kafka-python-3': kafkaPython('3.0.13'),
-  'kafka-python-2': kafkaPython('2.0.2'),
+  'kafka-python-2': kafkaPython('2.0.6'),
   kcat: hasKcat ? kcat : undefined,
 };
 const had = Object.entries(clients).flatMap(([name, start]) => (start ? [[name, start] as const] : []));
