@@ -16,14 +16,7 @@ export async function accessibilityViolationsOf(page: Page): Promise<string[]> {
       return (await here.run({ runOnly: [...runOnly], resultTypes: ['violations'] })).violations;
     }, runOnly);
     for (const { id, nodes } of violations)
-      for (const { html, failureSummary } of nodes)
-        if (!isSplitName(id, html)) found.push(`${id}: ${html}: ${failureSummary}`);
+      for (const { html, failureSummary } of nodes) found.push(`${id}: ${html}: ${failureSummary}`);
   }
   return found;
-}
-
-/** axe reads the two halves of a long name as two words, although they are shown, and labelled, as one. */
-function isSplitName(rule: string, html: string): boolean {
-  const label = / aria-label="([^"]*)"/.exec(html)?.[1];
-  return rule === 'label-content-name-mismatch' && label === html.replace(/<[^>]*>/g, '');
 }
