@@ -1,4 +1,4 @@
-import { rm, writeFile } from 'node:fs/promises';
+import { renameSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { string } from '../../src/client/index.ts';
@@ -163,9 +163,11 @@ test('a disk failure crashes only its own node, and stop reports it', async () =
   const client = cluster.client();
   const leader = cluster.leaderOf('orders');
   const dataDir = leader.dataDir ?? '';
-  await rm(dataDir, { recursive: true });
-  await writeFile(dataDir, 'in the way');
-  await client.admin().createTopic({ name: 'more', partitions: 6 });
+  // A recursive removal would race with the running node, which creates files.
+  renameSync(dataDir, `${dataDir}-moved`);
+  writeFileSync(dataDir, 'in the way');
+  // The node fails on these partitions, unless it has already failed on a file of its own.
+  await client.admin().createTopic({ name: 'more', partitions: 6, replicationFactor: 2 });
   await client.producer().send({ topic: 'orders', value: 'one' });
   expect([leader.state, leader.failure?.message]).toEqual([
     'failed',
