@@ -28,7 +28,6 @@ export class TransactionLoop {
   /** The records that were polled before the next transaction. */
   #held: AppRecord[] = [];
   #timeouts = 0;
-  #hasDiscarded = false;
   /** The handles of the transactions that have failed, and the records that no commit has covered. */
   readonly #failed = new WeakSet<Transaction>();
   readonly #uncommitted = new Set<AppRecord>();
@@ -42,7 +41,8 @@ export class TransactionLoop {
   onReleased(partitions: readonly TopicPartition[], discards: boolean): void {
     const isReleased = (record: AppRecord) =>
       partitions.some(({ partition }) => partition === record.partition);
-    this.#hasDiscarded ||= discards;
+    for (const record of discards ? this.#held.filter(isReleased) : [])
+      this.#handler?.inputOf(record).skipWarnings.push(this.#process.warned('onRevoked has discarded'));
     if (discards) this.#held = this.#held.filter((record) => !isReleased(record));
     for (const record of this.#held.filter(isReleased))
       this.#handler
@@ -54,19 +54,14 @@ export class TransactionLoop {
     const { polls, pollsBefore, recovery } = this.#style;
     this.#handler = handler;
     this.#held = [];
-    // The positions include the discarded records until `close` has awaited the listener.
-    const mustStop = () => consumer.closed && this.#hasDiscarded;
     while (!consumer.closed) {
       for (let i = 0; pollsBefore && i < polls; i++) {
         const records = await consumer.poll(POLL_MS).catch(() => this.#process.sleep(RETRY_MS));
         this.#held.push(...(records ?? []));
       }
-      if (mustStop()) return;
       let error = await this.#transact(consumer, handler);
-      if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords') {
-        if (mustStop()) return;
+      if (error instanceof HandlerError && pollsBefore && recovery === 'sameRecords')
         error = await this.#transact(consumer, handler, true);
-      }
       if (error instanceof HandlerError && recovery === 'keepRecords') continue;
       if (error) await this.#recover(consumer, handler, error);
       this.#held = [];

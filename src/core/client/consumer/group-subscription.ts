@@ -12,7 +12,8 @@ import { HeartbeatSender } from './heartbeat-sender.ts';
 import { MemberStateMachine, type Subscription } from './member-state-machine.ts';
 import { NewPartitions } from './new-partitions.ts';
 import type { CommitIdentity } from './offset-committer.ts';
-import type { ConsumerSettings, GroupMetadata, RebalanceListener, TopicPartition } from './options.ts';
+import type { ConsumerSettings, GroupMetadata, RebalanceListener } from './options.ts';
+import type { PartitionState } from './partition-state.ts';
 import { Rebalancer, type RebalancerParts } from './rebalancer.ts';
 
 const MEMBER_ID_BYTES = 16;
@@ -150,8 +151,8 @@ export class GroupSubscription {
   }
 
   /** Calls the rebalance listener's `onRevoked` before the consumer leaves the group. */
-  async revokeAll(partitions: readonly TopicPartition[]): Promise<void> {
-    await this.#rebalancer.listener.onRevoked?.(partitions);
+  async revokeAll(states: readonly PartitionState[]): Promise<void> {
+    await this.#rebalancer.callOnRevoked(states);
   }
 
   /** Sends the leave request to the coordinator. */

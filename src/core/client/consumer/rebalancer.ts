@@ -241,17 +241,21 @@ export class Rebalancer {
     return release;
   }
 
+  callOnRevoked(states: readonly PartitionState[]): unknown {
+    const { listener } = this;
+    if (listener.onRevoked === undefined) return undefined;
+    return this.#input.callOnRevoked(states, () => listener.onRevoked?.(states.map(toTopicPartition)));
+  }
+
   async #endRelease({ step, states, isDrained }: Release): Promise<void> {
     const isLost = step.kind === 'lost' || !isDrained;
-    const named = states.map(toTopicPartition);
     const { listener } = this;
     let wasAnnounced = false;
     try {
       if (isLost) for (const { inProgress } of states) inProgress?.abandon();
       else await this.#commits.commitProcessed(states);
-      const callback = isLost ? 'onLost' : 'onRevoked';
-      await listener[callback]?.(named);
-      wasAnnounced = listener[callback] !== undefined;
+      await (isLost ? listener.onLost?.(states.map(toTopicPartition)) : this.callOnRevoked(states));
+      wasAnnounced = listener[isLost ? 'onLost' : 'onRevoked'] !== undefined;
     } finally {
       // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
       if (!isLost) await this.#commits.settled();

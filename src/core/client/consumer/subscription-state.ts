@@ -8,7 +8,7 @@ import type { PageState } from '../../platform/ports.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import { ClientError, closedError } from '../errors.ts';
-import { keyOf, type TopicPartition, toTopicPartition } from '../topic-partition.ts';
+import { keyOf, type TopicPartition } from '../topic-partition.ts';
 import { abortable, atMostUntil, type ChangeSignal, onAbort } from '../waiting.ts';
 import { GroupSubscription } from './group-subscription.ts';
 import type { Subscription } from './member-state-machine.ts';
@@ -204,8 +204,7 @@ export class SubscriptionState {
     try {
       const commit = () => commits.commitProcessed(owned, deadlineMs);
       await inTime(commits.drain(owned, deadlineMs)?.then(commit) ?? commit());
-      const names = owned.map(toTopicPartition);
-      if (membership && names.length > 0) await inTime(membership.revokeAll(names));
+      if (membership && owned.length > 0) await inTime(membership.revokeAll(owned));
       await inTime(commits.settled());
     } finally {
       stopListening();

@@ -66,6 +66,34 @@ test('sendOffsets warns if it relies on a listener to have discarded polled reco
   expect(messages()).toContainEqual(expect.stringContaining('their output is committed twice'));
 });
 
+test.each([
+  ['close', 'the loop', true],
+  ['unsubscribe', 'the loop', true],
+  ['close', 'the listener', false],
+  ['close', 'the loop, with explicit offsets', false],
+] as const)(
+  'while onRevoked runs in %s, sendOffsets by %s warns of discarded records: %s',
+  async (end, sender, warns) => {
+    const { run, app, committed } = await scene(4);
+    const { client, consumer, messages } = app('a', { autoCommit: false });
+    const producer = client.producer({ transactionalId: 't' });
+    const offsets = sender.includes('explicit') ? [{ ...IN, offset: 4 }] : undefined;
+    const commit = () => producer.transaction((tx) => tx.sendOffsets(consumer, offsets));
+    const revoked = Promise.withResolvers<void>();
+    const loop = revoked.promise.then(commit);
+    const onRevoked = () => {
+      if (sender === 'the listener') return commit();
+      revoked.resolve();
+      return loop;
+    };
+    consumer.subscribe('in', { onRevoked });
+    for (let count = 0; count < 4;) count += (await run(consumer.poll())).length;
+    await run(consumer[end]());
+    expect(await committed()).toBe(4);
+    expect(messages().some((text) => text.includes('records that onRevoked has discarded'))).toBe(warns);
+  },
+);
+
 test('a run that has failed leaves no listener behind', async () => {
   const { app, start } = await scene(1);
   const { consumer } = app('a');
