@@ -88,6 +88,8 @@ class Fetch implements ParkedFetch {
   state: 'new' | 'reading' | 'parked' | 'done' = 'new';
   /** True if the fetch was woken and has not been retried yet. */
   isWoken = false;
+  /** The number of passes that are waiting for the disk. Only an expiry starts a second one. */
+  readingPasses = 0;
   /** The time at which the fetch started waiting in the purgatory, on the clock used for metrics. */
   parkedAt = 0;
   /** For the long fetch of an idle follower, the next time at which to check that it may keep waiting. */
@@ -254,6 +256,10 @@ export class FetchPurgatory {
     const woken = this.#woken;
     this.#woken = [];
     for (const fetch of woken) {
+      // A fetch can be listed twice.
+      if (!fetch.isWoken) continue;
+      // Another pass would read the same batches from the disk again. The running one retries the fetch when it ends.
+      if (fetch.readingPasses > 0) continue;
       fetch.isWoken = false;
       if (fetch.state === 'parked') this.#read(fetch);
     }
@@ -288,10 +294,12 @@ export class FetchPurgatory {
       if (result instanceof Promise) {
         pass.waited = true;
         if (!wasParked) fetch.state = 'reading';
+        fetch.readingPasses++;
         void result.then((late) => {
-          if (fetch.state === 'done') return;
+          fetch.readingPasses--;
           addResponse(pass, wanted, late);
-          this.#continue(fetch, pass, waitMs);
+          if (fetch.state === 'done') this.#discard(pass);
+          else this.#continue(fetch, pass, waitMs);
         });
         return;
       }
@@ -302,9 +310,13 @@ export class FetchPurgatory {
     if (isDone) this.#respond(fetch, pass.wanted, pass.responses);
     else {
       // The next pass reads these batches again.
-      for (const { records } of pass.responses) this.#options.slabs?.releaseAll(records);
+      this.#discard(pass);
       this.#park(fetch, pass.waited, waitMs);
     }
+  }
+
+  #discard({ responses }: Pass): void {
+    for (const { records } of responses) this.#options.slabs?.releaseAll(records);
   }
 
   #readOne(
@@ -348,9 +360,12 @@ export class FetchPurgatory {
   }
 
   #park(fetch: Fetch, waited: boolean, waitMs: number): void {
-    // Nothing to do if the fetch is already parked. It stayed registered with its partitions while it was
-    // being retried, so it cannot have missed new records.
-    if (fetch.state === 'parked') return;
+    // A fetch that is already parked stayed registered with its partitions while it was being retried, so it has
+    // noted any new records.
+    if (fetch.state === 'parked') {
+      if (fetch.isWoken && waited) this.#onWoken(fetch);
+      return;
+    }
     fetch.state = 'parked';
     fetch.timer = this.#waits.set(waitMs, () => this.#expire(fetch));
     fetch.parkedAt = this.#options.events.meter.now();

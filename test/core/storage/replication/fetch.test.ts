@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   appendRestored,
   skippingBatches,
@@ -80,6 +80,42 @@ describe('fetch', () => {
     expect(passes).toBeLessThanOrEqual(2);
     await cluster.world.settle(cluster.produce(1));
     expect(partitionIn(await cluster.world.settle(fetched, 100)).records).toHaveLength(2);
+  });
+
+  /** Parks a fetch, and wakes it with three records while its reads wait for the disk. */
+  async function wokenDuringRead(fields: { minBytes?: number; maxWaitMs: number }) {
+    const cluster = await SimCluster.start({ brokers: 1 });
+    const fetched = cluster.fetch(1, { offset: 0, ...fields });
+    const { log } = cluster.partition(1);
+    if (!log) throw new Error('the leader has no log');
+    const disk = Promise.withResolvers<void>();
+    const read = log.read.bind(log);
+    const reads = vi
+      .spyOn(log, 'read')
+      .mockImplementation((...args) => disk.promise.then(() => read(...args)));
+    for (let count = 0; count < 3; count++) await cluster.world.settle(cluster.produce(1));
+    await cluster.run(10);
+    return { cluster, fetched, reads, endReads: disk.resolve };
+  }
+
+  test('new records do not start another read while a waiting fetch reads from disk', async () => {
+    const minBytes = 3 * batch(1).byteLength;
+    const { cluster, fetched, reads, endReads } = await wokenDuringRead({ minBytes, maxWaitMs: 30_000 });
+    expect(reads).toHaveBeenCalledTimes(1);
+    endReads();
+    expect(partitionIn(await cluster.world.settle(fetched, 100)).records).toHaveLength(3);
+    expect(reads).toHaveBeenCalledTimes(2);
+  });
+
+  test('a read that ends after the response releases its batches', async () => {
+    const { cluster, fetched, reads, endReads } = await wokenDuringRead({ maxWaitMs: 1_000 });
+    await cluster.run(1_000);
+    expect(reads).toHaveBeenCalledTimes(2);
+    const released = vi.spyOn(cluster.broker(1).logs.slabs, 'releaseAll');
+    endReads();
+    expect(partitionIn(await cluster.world.settle(fetched, 100)).records).toHaveLength(1);
+    await cluster.run(10);
+    expect(released.mock.calls.map(([batches]) => batches.length)).toEqual([3]);
   });
 
   test('a response is limited to its memory reservation, and is empty and immediate if none is granted', async () => {
