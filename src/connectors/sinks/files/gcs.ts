@@ -9,8 +9,16 @@ import { FileStore } from './store.ts';
 /** The request timeout, after which the sink retries. */
 const REQUEST_TIMEOUT_MS = 300_000;
 
-/** Without these, version 9 of the library searches for credentials and a project even for an emulator. */
-const NO_CREDENTIALS = { apiKey: 'none', projectId: 'none' };
+const GOOGLE_ENDPOINT = 'https://storage.googleapis.com';
+
+/**
+ * Returns the library's options for an endpoint. Version 9 searches for credentials and a project even for an emulator,
+ * so an emulator gets placeholders.
+ */
+export function endpointOptions(endpoint: string | undefined): Record<string, string> {
+  if (endpoint === undefined || endpoint === GOOGLE_ENDPOINT) return {};
+  return { apiEndpoint: endpoint, apiKey: 'none', projectId: 'none' };
+}
 
 const keys = {
   bucket: z.string().min(1).describe('The bucket to write to'),
@@ -27,9 +35,8 @@ export const gcs = kindOf({
   async open(settings, logger) {
     const { Storage } = await loadLibrary();
     const { GcsObjectStore } = await import('./gcs-object-store.ts');
-    const { endpoint } = settings;
     const storage = new Storage({
-      ...(endpoint === undefined ? {} : { apiEndpoint: endpoint, ...NO_CREDENTIALS }),
+      ...endpointOptions(settings.endpoint),
       // Disable the client library's retries, because the sink retries failed requests itself and logs each
       // retry.
       retryOptions: { autoRetry: false },

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { gcs } from '../../../../src/connectors/sinks/files/gcs.ts';
+import { endpointOptions, gcs } from '../../../../src/connectors/sinks/files/gcs.ts';
 import { checkedSettings } from '../../../../src/connectors/sinks/settings.ts';
 import { silentLogger } from '../../../../src/core/client/cluster/rpc.ts';
 import { sinkRecord } from '../records.ts';
@@ -74,4 +74,9 @@ test('Google Cloud Storage: the first Parquet file is found on a later page, and
     await store.close();
   }
   expect([...server.objects.values()].at(-1)?.bytes.includes('id_exact')).toBe(true);
+});
+
+test("only an emulator's endpoint turns off the search for credentials", () => {
+  expect([undefined, 'https://storage.googleapis.com'].map(endpointOptions)).toEqual([{}, {}]);
+  expect(endpointOptions('http://127.0.0.1:4443')).toHaveProperty('apiKey');
 });
