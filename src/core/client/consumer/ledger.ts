@@ -45,6 +45,8 @@ export class Ledger {
   mayBeAborted = false;
   /** True if the application read on after the abort of a transaction that may have followed the uncommitted records. */
   mayBeDropped = false;
+  /** True once `onRevoked` is called, which may discard the uncommitted records while the position still covers them. */
+  mayBeDiscarded = false;
   /** True if a seek has passed records that were handed out, and no commit has followed. */
   wasSoughtPast = false;
   /** False if a seek has put a record of `unfinished` behind one with a higher offset. */

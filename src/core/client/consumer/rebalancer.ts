@@ -242,9 +242,8 @@ export class Rebalancer {
   }
 
   callOnRevoked(states: readonly PartitionState[]): unknown {
-    const { listener } = this;
-    if (listener.onRevoked === undefined) return undefined;
-    return this.#input.callOnRevoked(states, () => listener.onRevoked?.(states.map(toTopicPartition)));
+    for (const { ledger } of states) ledger.mayBeDiscarded = this.listener.onRevoked !== undefined;
+    return this.listener.onRevoked?.(states.map(toTopicPartition));
   }
 
   async #endRelease({ step, states, isDrained }: Release): Promise<void> {

@@ -34,12 +34,6 @@ interface Released {
   readonly wasUndone: boolean;
 }
 
-/** The range of the numbers of the transactions that a listener began before its first `await`. */
-interface OwnTransactions {
-  readonly after: number;
-  readonly last: number;
-}
-
 /** What the next read must undo of a transaction that has not committed. */
 interface Rewind {
   /** True if it also covers the records from before the transaction. */
@@ -64,8 +58,6 @@ export class ConsumerInput implements TransactionInput {
   /** True from the abort of a producer that does not know this consumer until the next read. */
   #hasOtherAborted = false;
   #lastStarts = '';
-  /** The partitions for which `onRevoked` has been called, and which the consumer may still own. */
-  readonly #revoked = new WeakMap<PartitionState, OwnTransactions>();
 
   constructor(cluster: Cluster, settings: ConsumerSettings, positions: FetchPositions, stats: ConsumerStats) {
     this.#cluster = cluster;
@@ -109,22 +101,6 @@ export class ConsumerInput implements TransactionInput {
       ledger.wasSoughtPast ||= ledger.handedEnd > ledger.uncommitted.offset;
     if (this.#rewind || offset >= ledger.handedEnd) ledger.onPosition(UNKNOWN);
     ledger.mayBeAborted = false;
-  }
-
-  /** Calls the listener's `onRevoked`, which may discard records that the positions cover until it has ended. */
-  callOnRevoked<T>(states: readonly PartitionState[], onRevoked: () => T): T {
-    const after = TransactionInputs.begun;
-    try {
-      return onRevoked();
-    } finally {
-      for (const state of states) this.#revoked.set(state, { after, last: TransactionInputs.begun });
-    }
-  }
-
-  /** Only the listener's own transaction knows whether the records are still there. */
-  #mayBeDiscarded(state: PartitionState, { number }: TransactionInputs): boolean {
-    const own = this.#revoked.get(state);
-    return own !== undefined && state.ledger.hasUncommitted && (number <= own.after || number > own.last);
   }
 
   onReleased(state: PartitionState, wasAnnounced: boolean): void {
@@ -180,9 +156,12 @@ export class ConsumerInput implements TransactionInput {
       this.#cluster.warnOnce(
         'consumer: a partition was released with uncommitted records; unless onRevoked and onLost discard them, their output is committed twice',
       );
-    if (!isExplicit && [...this.#positions.all()].some((state) => this.#mayBeDiscarded(state, transaction)))
+    if (
+      !isExplicit &&
+      [...this.#positions.all()].some(({ ledger }) => ledger.mayBeDiscarded && ledger.hasUncommitted)
+    )
       this.#cluster.warnOnce(
-        'consumer: sendOffsets also commits records that onRevoked has discarded; while that listener runs, pass the offsets of the processed records',
+        'consumer: if onRevoked has discarded records, sendOffsets commits them too; pass the offsets of the processed records',
       );
     if ([...this.#positions.all()].some(({ ledger }) => ledger.mayBeDropped)) this.#warnOfEarlierRecords();
     this.#hasOtherAborted = false;

@@ -256,7 +256,7 @@ export class FetchPurgatory {
     const woken = this.#woken;
     this.#woken = [];
     for (const fetch of woken) {
-      // A fetch can be listed twice.
+      // Both `wake` and `#park` queue a fetch, so its wake-up may have been handled already.
       if (!fetch.isWoken) continue;
       // Another pass would read the same batches from the disk again. The running one retries the fetch when it ends.
       if (fetch.readingPasses > 0) continue;

@@ -66,31 +66,29 @@ test('sendOffsets warns if it relies on a listener to have discarded polled reco
   expect(messages()).toContainEqual(expect.stringContaining('their output is committed twice'));
 });
 
-test.each([
-  ['close', 'the loop', true],
-  ['unsubscribe', 'the loop', true],
-  ['close', 'the listener', false],
-  ['close', 'the loop, with explicit offsets', false],
-] as const)(
-  'while onRevoked runs in %s, sendOffsets by %s warns of discarded records: %s',
-  async (end, sender, warns) => {
-    const { run, app, committed } = await scene(4);
+test.each(['close', 'unsubscribe', 'rebalance'] as const)(
+  'while onRevoked runs in a %s, sendOffsets warns of discarded records unless it gets offsets',
+  async (end) => {
+    const { run, app, start, committed } = await scene(4, { partitions: 2 });
     const { client, consumer, messages } = app('a', { autoCommit: false });
     const producer = client.producer({ transactionalId: 't' });
-    const offsets = sender.includes('explicit') ? [{ ...IN, offset: 4 }] : undefined;
-    const commit = () => producer.transaction((tx) => tx.sendOffsets(consumer, offsets));
-    const revoked = Promise.withResolvers<void>();
-    const loop = revoked.promise.then(commit);
-    const onRevoked = () => {
-      if (sender === 'the listener') return commit();
-      revoked.resolve();
-      return loop;
+    const hasWarned = () => messages().some((text) => text.includes('onRevoked has discarded'));
+    let afterExplicit: unknown;
+    const onRevoked = async () => {
+      await producer.transaction((tx) => tx.sendOffsets(consumer, [{ ...IN, offset: 1 }]));
+      afterExplicit = [await client.admin().fetchOffsets('g'), hasWarned()];
+      await producer.transaction((tx) => tx.sendOffsets(consumer));
     };
     consumer.subscribe('in', { onRevoked });
     for (let count = 0; count < 4;) count += (await run(consumer.poll())).length;
-    await run(consumer[end]());
-    expect(await committed()).toBe(4);
-    expect(messages().some((text) => text.includes('records that onRevoked has discarded'))).toBe(warns);
+    if (end === 'rebalance') {
+      const other = app('b').consumer;
+      other.subscribe('in');
+      await start(other.run(() => {}));
+      while (consumer.assignment().length === 2) await run(consumer.poll());
+    } else await run(consumer[end]());
+    expect(afterExplicit).toMatchObject([[{ ...IN, offset: 1 }], false]);
+    expect([await committed(), hasWarned()]).toEqual([2, true]);
   },
 );
 
