@@ -10,7 +10,7 @@ import { say, sayJson } from '../output.ts';
 import { UsageError, usage } from '../run.ts';
 import { LocalCluster, NODES, settleEdition } from './local-cluster.ts';
 import type { NodeStatus } from './node-process.ts';
-import { BASE_PORT, KAFKA_PORT_OFFSET } from './ports.ts';
+import { BASE_PORT, KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from './ports.ts';
 
 interface Common {
   readonly dir: string;
@@ -48,7 +48,7 @@ export function localClusterCommandLine(args: Argv): Argv<Common> {
       ...NUMERIC,
       defaultDescription: `${BASE_PORT}`,
       coerce: integer('--base-port', 1, BASE_PORT_MAX),
-      describe: 'Node N listens on base port + N',
+      describe: `Node N listens on base port + N, and its schema registry on that port + ${REGISTRY_PORT_OFFSET}`,
     })
     .option('kafka-base-port', {
       ...NUMERIC,
