@@ -52,6 +52,8 @@ interface RequestedPartition {
 interface Pass {
   readonly wanted: readonly RequestedPartition[];
   readonly responses: FetchedPartition[];
+  /** The offset up to which each partition was readable when the pass began. Empty unless `minBytes` is above 1. */
+  readonly endOffsets: readonly number[];
   /** The response size granted by `ReserveResponse`. */
   readonly bytesMax: number;
   bytes: number;
@@ -276,7 +278,10 @@ export class FetchPurgatory {
     // without waiting for records.
     const isFinal = bytesMax <= 0 && fetch.bytesMax > 0;
     const wanted = fetch.session ? [...fetch.named, ...fetch.session.due] : fetch.named;
-    this.#continue(fetch, { wanted, responses: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
+    const end = fetch.reader === 'read_committed' ? 'lastStableOffset' : 'highWatermark';
+    const endOffsets = fetch.minBytes > 1 ? wanted.map(({ partition }) => partition?.log?.[end] ?? 0) : [];
+    const pass = { wanted, responses: [], endOffsets, bytesMax, bytes: 0, isFinal, waited: false };
+    this.#continue(fetch, pass, waitMs);
   }
 
   /**
@@ -418,18 +423,25 @@ function addResponse(pass: Pass, { entry }: RequestedPartition, result: FetchedP
   for (const run of result.records) pass.bytes += run.byteLength;
 }
 
-/** True if the size of the response has left out readable records, so that waiting for `minBytes` cannot help. */
-function isFull({ reader }: Fetch, { wanted, responses, bytes, bytesMax }: Pass): boolean {
+/**
+ * True if the limits have left out so many readable records that waiting for `minBytes` cannot help. As in Kafka's
+ * `DelayedFetch`, a partition with more records counts with its whole limit, which its batches rarely fill exactly.
+ */
+function isFull({ minBytes }: Fetch, { wanted, responses, endOffsets, bytes, bytesMax }: Pass): boolean {
   if (bytes === 0) return false;
   let leftBytes = bytesMax;
-  return responses.some(({ records, highWatermark, lastStableOffset }, index) => {
+  let availableBytes = 0;
+  for (const [index, { records }] of responses.entries()) {
     const { fetchOffset, partitionMaxBytes } = (wanted[index] as RequestedPartition).entry;
-    const isLimited = leftBytes < partitionMaxBytes;
-    for (const { length } of records) leftBytes -= length;
     const last = records.at(-1);
     const nextOffset = last ? lastOffsetOf(readBatchHeader(last)) + 1 : fetchOffset;
-    return isLimited && nextOffset < (reader === 'read_committed' ? lastStableOffset : highWatermark);
-  });
+    const hasMore = nextOffset < (endOffsets[index] ?? 0);
+    if (hasMore && leftBytes < partitionMaxBytes) return true;
+    const readBytes = records.reduce((sum, { length }) => sum + length, 0);
+    leftBytes -= readBytes;
+    availableBytes += hasMore ? Math.max(readBytes, partitionMaxBytes) : readBytes;
+  }
+  return availableBytes >= minBytes;
 }
 
 /** Groups partition responses by topic, preserving the order of a consumer's request. */
