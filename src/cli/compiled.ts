@@ -62,6 +62,8 @@ export function loadProgram<Exports>(
   const compiledFile = join(directory, `${use}.compiled`);
   const cachedData = readCompiled(compiledFile, ctimeMs);
   const script = new Script(source, { filename: file, ...(cachedData && { cachedData }) });
+  // The closures below live as long as the program, and must not keep the megabytes of `cachedData` in memory.
+  const isCached = cachedData !== undefined && script.cachedDataRejected !== true;
   const module = { exports: {} as Exports };
   const run = script.runInThisContext() as ModuleFunction;
   const own = createRequire(file);
@@ -70,8 +72,7 @@ export function loadProgram<Exports>(
   return {
     exports: module.exports,
     keepCompiled: () => {
-      if (cachedData === undefined || script.cachedDataRejected === true)
-        writeCompiled(compiledFile, ctimeMs, script.createCachedData());
+      if (!isCached) writeCompiled(compiledFile, ctimeMs, script.createCachedData());
     },
   };
 }
