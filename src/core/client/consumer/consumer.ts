@@ -636,7 +636,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       offsets?.map((at) => {
         const { offset, leaderEpoch = -1, metadata = null } = at;
         // The coordinator checks only the member epoch, so it would accept another member's partition.
-        // A closing consumer still has its partitions while `onRevoked` runs.
+        // `#state` alone would also reject a closing consumer, which keeps its partitions while `onRevoked` runs.
         const { topic, topicId, partition } = this.#positions.get(at) ?? this.#state(at);
         checkOffset('sendOffsets', offset);
         return { topic, topicId, partition, offset, leaderEpoch, metadata };

@@ -426,6 +426,7 @@ function addResponse(pass: Pass, { entry }: RequestedPartition, result: FetchedP
 /**
  * True if the limits have left out so many readable records that waiting for `minBytes` cannot help. As in Kafka's
  * `DelayedFetch`, a partition with more records counts with its whole limit, which its batches rarely fill exactly.
+ * That includes a partition whose read has stopped at the end of a segment, or is waiting for tiered storage.
  */
 function isFull({ minBytes }: Fetch, { wanted, responses, endOffsets, bytes, bytesMax }: Pass): boolean {
   if (bytes === 0) return false;

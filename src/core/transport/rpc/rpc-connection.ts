@@ -476,8 +476,8 @@ export class RpcConnection implements Caller, PushChannel {
     const { limits, load } = this.#options;
     // Nothing would release a later reservation.
     if (exchange.isComplete) return 0;
-    // A fetch that goes on waiting returns its reservation, which may have paused the connection. Handlers call this
-    // method, so the next request starts later.
+    // A fetch that goes on waiting returns its reservation, which may have paused the connection. The pump is
+    // deferred, so that no request starts inside the handler of another.
     if (!this.#reading && bytesMax < exchange.reservedBytes) void Promise.resolve().then(this.#pump);
     this.#setReserved(exchange, 0);
     const free = limits.bufferedBytesMax - this.bufferedBytes - this.#reservedBytes;

@@ -67,7 +67,7 @@ test('sendOffsets warns if it relies on a listener to have discarded polled reco
 });
 
 test.each(['close', 'unsubscribe', 'rebalance'] as const)(
-  'while onRevoked runs in a %s, sendOffsets warns of discarded records unless it gets offsets',
+  'while onRevoked runs during %s, sendOffsets warns of discarded records unless it gets offsets',
   async (end) => {
     const { run, app, start, committed } = await scene(4, { partitions: 2 });
     const { client, consumer, messages } = app('a', { autoCommit: false });
