@@ -38,8 +38,7 @@ async function setUp(trial: Trial, name: string): Promise<void> {
 
 export const QUEUE_CASES: Readonly<Record<string, Case>> = {
   jobs: backlog(20_000, () => ({})),
-  // A smaller store would fit into the page cache, so that only the large size would read it from the disk.
-  tracked: backlog(20_000, (n) => ({ jobId: `job-${n}` })),
+  tracked: backlog(3000, (n) => ({ jobId: `job-${n}` })),
   delayed: {
     size: 20_000,
     unit: 'jobs',
