@@ -153,15 +153,17 @@ test('a file shrinks although its last entries stay', async () => {
 });
 
 test.each([
-  [1, 64],
-  [0, 0],
-])('after a read of %i ms, %i pages are read ahead', async (readMs, pages) => {
+  ['a scan', 1, 64, [0, 10, 20]],
+  ['a scan', 0, 0, [0, 10, 20]],
+  ['two scans in turn', 1, 64, [0, 1_000, 20]],
+  ['scattered lookups', 1, 0, [0, 1_000, 500, 1_500]],
+])('in %s with reads of %i ms, %i pages are read ahead', async (_, readMs, pages, indexes) => {
   const { disk, methods } = await filled(2_000);
   let reads = 0;
   const store = newTrees({ disk, clock: { monotonicMs: () => readMs * reads++ } });
   await store.open(accept);
   using read = vi.spyOn(methods, 'read');
-  store.tree('t').at(0);
+  for (const index of indexes) store.tree('t').at(index);
   expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBe(pages * PAGE_BYTES);
 });
 
