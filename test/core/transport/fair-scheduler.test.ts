@@ -11,9 +11,11 @@ import { recordingLogger } from './support/recording-logger.ts';
 /** Starts a server whose connections and event loop iterations the test controls. */
 async function serve() {
   let accept: (connection: Connection) => ConnectionHandlers = () => ({ onMessage() {}, onClose() {} });
+  let acceptSocket = () => {};
   const network: Acceptor = {
-    async listen({ onConnection }) {
+    async listen({ onConnection, onSocket }) {
       accept = onConnection;
+      acceptSocket = () => onSocket?.({ remote: '192.0.2.1:1', destroy() {}, onClose() {} });
       return { port: 1, close: async () => {} };
     },
   };
@@ -52,7 +54,7 @@ async function serve() {
     soon = [];
     for (const fn of due) fn();
   };
-  return { connect, turn, started, responded };
+  return { connect, acceptSocket, turn, started, responded };
 }
 
 test('a handler that returns no promise responds before the next microtask', async () => {
@@ -99,4 +101,16 @@ test('a client with many requests does not starve the others', async () => {
   connect('modest')();
   for (let turns = 0; turns < 3; turns++) turn();
   expect(started).toContain('modest');
+});
+
+test('a busy node starts fewer requests per iteration while it accepts sockets', async () => {
+  const { connect, acceptSocket, turn, started } = await serve();
+  for (let clients = 0; clients < 100; clients++) connect(`client-${clients}`)();
+  const startsOf = (isAccepting: boolean) => {
+    started.length = 0;
+    if (isAccepting) acceptSocket();
+    turn();
+    return started.length;
+  };
+  expect([false, true, true, false].map(startsOf)).toEqual([16, 2, 2, 16]);
 });

@@ -5,6 +5,11 @@ import type { Timers } from '../../platform/ports.ts';
  * small requests, and thousands of sockets can be readable at once.
  */
 const STARTS_PER_TURN = 16;
+/**
+ * libuv accepts one socket per listener and iteration, so iterations must be short while clients connect. A saturated
+ * node would otherwise accept one client for every `STARTS_PER_TURN` requests.
+ */
+const STARTS_AFTER_ACCEPT = 2;
 
 /**
  * Limits the client requests started per event loop iteration, and resumes waiting connections in FIFO order.
@@ -20,6 +25,7 @@ export class FairScheduler {
   readonly #endUsers = new Set<() => void>();
   #isEndUsersTurn = false;
   #startsLeft = STARTS_PER_TURN;
+  #hasAccepted = false;
 
   constructor(timers: Timers) {
     this.#timers = timers;
@@ -36,8 +42,14 @@ export class FairScheduler {
     return true;
   }
 
+  /** Notes that a listener has accepted a socket, so more may be waiting. */
+  onAccepted(): void {
+    this.#hasAccepted = true;
+  }
+
   #next(): void {
-    this.#startsLeft = STARTS_PER_TURN;
+    this.#startsLeft = this.#hasAccepted ? STARTS_AFTER_ACCEPT : STARTS_PER_TURN;
+    this.#hasAccepted = false;
     // A connection may use up the starts of an iteration, so the queues take turns across iterations too.
     while (this.#startsLeft > 0 && this.#waiting.size + this.#endUsers.size > 0) {
       this.#isEndUsersTurn = !this.#isEndUsersTurn;

@@ -235,7 +235,7 @@ export class RpcServer {
     const listenerState = { name, wire, routes: this.#routesOn(wire), peers, metrics, gate };
     const listener = await network.listen({
       ...address,
-      ...gated(gate, address.onHttp),
+      ...gated(gate, this.#scheduler, address.onHttp),
       name,
       messageBytesMax: this.#limits.requestBytesMax,
       get connectionsMax() {
@@ -263,7 +263,7 @@ export class RpcServer {
   async listenForHttp({ name, host, port, onHttp, isPlain }: HttpListenOptions): Promise<Listener> {
     const gate = this.#gateOf(new RpcMetrics(this.#options.meter ?? silentMeter, name), true);
     const listener = await this.#options.network.listen({
-      ...gated(gate, onHttp),
+      ...gated(gate, this.#scheduler, onHttp),
       // Disable TLS by using a name that no configured listener can have. TLS settings are looked up by
       // listener name, so none are found.
       ...(isPlain && { name: 'plain-http' }),
@@ -554,10 +554,14 @@ const enter = (gate: ConnectionGate, connection: Connection): Slot =>
 /** Returns listener options that apply the connection limits to sockets and HTTP requests. */
 function gated(
   gate: ConnectionGate,
+  scheduler: FairScheduler,
   onHttp: ListenOptions['onHttp'],
 ): Pick<ListenOptions, 'onSocket' | 'onHttp'> {
   return {
-    onSocket: ({ remote, destroy, onClose }) => onClose(gate.enter(remote, destroy).onSocketClosed),
+    onSocket: ({ remote, destroy, onClose }) => {
+      scheduler.onAccepted();
+      onClose(gate.enter(remote, destroy).onSocketClosed);
+    },
     ...(onHttp && {
       onHttp: (request) => serveHttp(request, gate.slotOf(request.proxy ?? request.remote), onHttp),
     }),
