@@ -15,8 +15,8 @@ import { isUsedIn, PageNumbers } from './page-numbers.ts';
 /** A read that takes longer than this has missed the operating system's cache. */
 const CACHED_READ_MS_MAX = 0.1;
 const READ_AHEAD_PAGES = 64;
-/** The number of scans that are recognized at the same time. */
-const SCANS_MAX = 8;
+/** A scan is recognized despite this many other slow reads between two of its pages. */
+const EXPECTED_PAGES_MAX = 64;
 const WRITE_PAGES_MAX = 256;
 /** A write completes only between two turns of a busy event loop, so scattered pages are written side by side. */
 const WRITES_MAX = 64;
@@ -56,7 +56,7 @@ export class PageFile {
   /** The numbers that only checkpoints use, oldest first. */
   readonly #released: number[] = [];
   readonly #spareNumbers: number[] = [];
-  /** The right siblings of the pages whose reads were slow most recently. A scan reads one of them next. */
+  /** For each recent slow read, the page that a scan would read from the file next. */
   readonly #expectedNumbers: number[] = [];
   #readingAhead: Promise<void> | undefined;
   /** The pages of the last read-ahead. If reading one is slow, the machine is busy, and repeating that would not help. */
@@ -101,14 +101,15 @@ export class PageFile {
     return page;
   }
 
-  /** One slow read is often a preempted one, so only two of adjacent pages show a scan that waits for the disk. */
+  /** A slow read is often a preempted one, so a scan is assumed only after slow reads of two consecutive pages. */
   #onSlowRead(parent: Page, index: number): void {
     const number = parent.childNumber(index);
     const expected = this.#expectedNumbers;
-    if (index + 1 === parent.count || this.#readAheadNumbers.includes(number)) return;
+    let next = index + 1;
+    while (next < parent.count && this.#table.has(parent.childNumber(next))) next++;
+    if (next === parent.count || this.#readAheadNumbers.includes(number)) return;
     if (expected.includes(number)) this.#readAhead(parent, index + 1);
-    const next = parent.childNumber(index + 1);
-    if (!expected.includes(next) && expected.push(next) > SCANS_MAX) expected.shift();
+    if (expected.push(parent.childNumber(next)) > EXPECTED_PAGES_MAX) expected.shift();
   }
 
   create(isLeaf: boolean): Page {

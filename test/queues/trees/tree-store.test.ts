@@ -167,6 +167,22 @@ test.each([
   expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBe(pages * PAGE_BYTES);
 });
 
+test.each([
+  ['one slow read beside a cached page starts no read-ahead', [0], [20], false],
+  ['a scan is recognized across cached pages', [20], [0, 20, 35], true],
+])('%s', async (_, cached, slow, isReadAhead) => {
+  const { disk, methods } = await filled(2_000);
+  let [nowMs, readMs] = [0, 0];
+  const clock = { monotonicMs: () => (nowMs += readMs) };
+  const store = newTrees({ disk, clock, cache: new PageCache(2 ** 20) });
+  await store.open(accept);
+  using read = vi.spyOn(methods, 'read');
+  for (const index of cached) store.tree('t').at(index);
+  readMs = 1;
+  for (const index of slow) store.tree('t').at(index);
+  expect(read.mock.calls.length > 0).toBe(isReadAhead);
+});
+
 test('on a busy machine, where every read is slow, no page is read ahead twice', async () => {
   const { disk, methods } = await filled(2_000);
   let reads = 0;
@@ -178,9 +194,9 @@ test('on a busy machine, where every read is slow, no page is read ahead twice',
     await Promise.all(read.mock.results.map(({ value }) => value));
     await setImmediate();
   }
-  expect(read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0)).toBeLessThanOrEqual(
-    store.usedBytes,
-  );
+  const readBytes = read.mock.calls.reduce((sum, [, length]) => sum + Number(length), 0);
+  expect(readBytes).toBeLessThanOrEqual(store.usedBytes);
+  expect(readBytes).toBeGreaterThan(0.9 * store.usedBytes);
 });
 
 test.each(SEEDS)('seed %i: an erasure leaves no deleted key or replaced value in the file', async (seed) => {
