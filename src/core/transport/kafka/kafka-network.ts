@@ -3,10 +3,9 @@ import type { Acceptor, ConnectionHandlers, Listener, ListenOptions } from '../.
 import type { Slabs } from '../../platform/slabs.ts';
 import type { BufferBudget } from '../limits/buffer-budget.ts';
 import { type FrontOptions, ListenerFront } from '../tcp/listener-front.ts';
-import { type Sockets, systemSockets } from '../tcp/sockets.ts';
+import { LISTEN_BACKLOG, type Sockets, systemSockets } from '../tcp/sockets.ts';
 import { KafkaConnection } from './kafka-connection.ts';
 
-const LISTEN_BACKLOG = 1024;
 /** Kafka's `connections.max.idle.ms`. */
 const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 

@@ -2,6 +2,9 @@ import type { Server, Socket } from 'node:net';
 import { nextTick } from '../../platform/time/timers.ts';
 import { reasonOfSocketError } from './close-reason.ts';
 
+/** Linux's default for `net.core.somaxconn`, which caps it. A client beyond it retries only after a second or more. */
+export const LISTEN_BACKLOG = 4096;
+
 export interface ListenAddress {
   readonly host: string;
   readonly port: number;

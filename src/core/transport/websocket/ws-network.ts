@@ -40,7 +40,7 @@ import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY, originTrustOf } from '..
 import type { BufferBudget } from '../limits/buffer-budget.ts';
 import { addressOf } from '../limits/connection-limiter.ts';
 import { type FrontOptions, ListenerFront } from '../tcp/listener-front.ts';
-import type { Sockets } from '../tcp/sockets.ts';
+import { LISTEN_BACKLOG, type Sockets } from '../tcp/sockets.ts';
 import { hasForwardingHeader } from '../tcp/trusted-proxies.ts';
 import { BroadcastQueue } from './ws-broadcast.ts';
 import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
@@ -50,7 +50,6 @@ import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
 /** The time that a caller has to send the headers of its HTTP request or upgrade. */
 const UPGRADE_TIMEOUT_MS = 5000;
 const UPGRADE_CHECK_INTERVAL_MS = 1000;
-const LISTEN_BACKLOG = 1024;
 const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 /** The maximum number of pipelined HTTP requests per connection. Real clients rarely pipeline at all. */
 const PIPELINED_REQUESTS_MAX = 100;
