@@ -194,3 +194,15 @@ describe('tracked jobs whose tickets are being written', () => {
     expect([started.length, waiting + running]).toEqual([2, 2]);
   });
 });
+
+test('prefetched tracked jobs are not counted again as running plain jobs', async () => {
+  const { queue, program, cluster, run, work, until, wait } = await simulatedQueue(1, { partitions: 1 });
+  await run(queue.addMany(range(8_000).map((value) => ({ value, jobId: `job-${value}` }))));
+  let calls = 0;
+  work(() => (++calls > 3_000 ? never() : undefined), { concurrency: 50 });
+  await until(() => calls === 3_050);
+  await wait(100);
+  expect((await run(queue.describe())).running).toBeGreaterThan(1_000);
+  const counts = await run(program('counter', cluster.bootstrap, 2027).client.queue('jobs').countJobs());
+  expect(counts).toMatchObject({ waiting: 4_950, running: 50, completed: 3_000 });
+});

@@ -75,6 +75,11 @@ export class PlainJobs {
   async count({ counts, claimable, held, backlog, missed }: TopicCounts): Promise<JobStateCounts> {
     const records = await this.#countRecords(missed);
     const hasTickets = JOB_STATES.some((state) => counts[state] > claimable[state]);
+    // A job in a long backoff is retrying, but its ticket is delayed. A prefetched job is waiting, but its ticket is running.
+    const moved: Partial<JobStateCounts> = {
+      delayed: counts.retrying - (records.retrying ?? 0),
+      running: counts.waiting - held - (records.waiting ?? 0),
+    };
     const countIn = async (state: JobState): Promise<number> => {
       const total = records[state] ?? 0;
       // The ticket of a deleted job stays until its handler has ended.
@@ -85,9 +90,7 @@ export class PlainJobs {
           : await this.ifReadable(this.#page(state, SCANNED_JOBS_MAX), undefined);
       if (page && page.next === undefined) return page.jobs.length;
       const tickets = counts[state] - (state === 'waiting' ? held : claimable[state]);
-      // A job in a long backoff is retrying, but its ticket is delayed.
-      const moved = state === 'delayed' ? Math.max(0, counts.retrying - (records.retrying ?? 0)) : 0;
-      return Math.max(0, total - tickets - moved);
+      return Math.max(0, total - tickets - Math.max(0, moved[state] ?? 0));
     };
     return Object.fromEntries(
       await Promise.all(JOB_STATES.map(async (state) => [state, await countIn(state)])),
