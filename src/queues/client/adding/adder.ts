@@ -45,6 +45,7 @@ import {
   type ScheduleOptions,
 } from './add-types.ts';
 import { DelayPages, listDelayed, listSchedules } from './delayed-jobs.ts';
+import { wasIgnored } from './ignored.ts';
 import {
   checkHeaders,
   checkOptions,
@@ -232,11 +233,9 @@ export class JobAdder<V> {
     checkOptions('schedule', options);
     checkValue(value);
     const delay = { key: delayKey(id, SCHEDULE_PREFIX), instructions: scheduleInstructions(id, options) };
-    await within(
-      deadline,
-      this.#context.name,
-      this.#write({ value, job: options, options: limited(options, deadline), delay }),
-    );
+    const written = this.#produce({ value, job: options, options: limited(options, deadline), delay });
+    // A schedule is never ignored, but the lost response may have rejected it.
+    wasIgnored(await within(deadline, this.#context.name, written));
   }
 
   async unschedule(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
@@ -299,7 +298,7 @@ export class JobAdder<V> {
       this.#context.hasUntrackedIds = true;
       const after = job.replace && !options.transaction ? this.#replaced.find(id) : undefined;
       const written = this.#produce({ value, job, options, delay: { key: id, instructions }, after });
-      const added = written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
+      const added = written.then((metadata) => ({ id, duplicate: wasIgnored(metadata) }));
       return after ? this.#replaced.removeAfter(added, after) : added;
     } catch (error) {
       return Promise.reject(error);
@@ -309,7 +308,7 @@ export class JobAdder<V> {
   async #remove(key: string, options: QueueWriteOptions): Promise<boolean> {
     checkOptions('timed', options);
     const delay = { key, instructions: {} };
-    return !(await this.#produce({ value: undefined, job: NO_OPTIONS, options, delay })).ignored;
+    return !wasIgnored(await this.#produce({ value: undefined, job: NO_OPTIONS, options, delay }));
   }
 
   #produce(write: Write<V> & { readonly tracked?: never }): Promise<RecordMetadata> {

@@ -19,6 +19,7 @@ import {
 } from '../../protocol/delay-headers.ts';
 import { type JobContent, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
+import { wasIgnored } from '../adding/ignored.ts';
 import { lookupId, withoutTracking } from '../adding/job-options.ts';
 import { checkQueueName, queueTopicNames } from '../names.ts';
 import {
@@ -215,9 +216,8 @@ export class Remover {
       const { key, headers } = entry;
       const job = { topic: targetOf(entry) ?? this.#queue, partition: -1, offset: -1, attempts: 0, headers };
       if ((await this.#cancelTracked(job)) === JOB_VERDICT.applied) return true;
-      const { ignored } = await this.#producer.send(
-        { topic, partition: 0, key, value: null },
-        { signal: this.#calls.signal },
+      const ignored = wasIgnored(
+        await this.#producer.send({ topic, partition: 0, key, value: null }, { signal: this.#calls.signal }),
       );
       if (!ignored) await this.#reply(headers);
       return !ignored;
