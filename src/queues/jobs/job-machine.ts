@@ -360,7 +360,7 @@ export class JobMachine {
     job.dueAt = undefined;
     job.isLeaseOpen = false;
     this.save(job);
-    const next = job.hasId && this.store.nextFor(job.id);
+    const next = job.hasId && this.store.successorOf(job);
     if (next) this.admit(next);
     const parent = this.store.parentOf(job);
     if (parent?.state !== 'waiting-children' || this.store.isBeingCancelled(parent)) return;

@@ -122,8 +122,17 @@ export class TrackedStore {
     return Array.from(this.indexes.behind.under([id]), this.jobOf);
   }
 
-  nextFor(id: string): TrackedJob | undefined {
-    return this.#firstIn(this.indexes.behind, id);
+  /** Returns the job that gets the id of a job that has finished. */
+  successorOf(job: TrackedJob): TrackedJob | undefined {
+    return this.hasCascade ? this.#successorsInCascade(job)[0] : this.#firstIn(this.indexes.behind, job.id);
+  }
+
+  /** For a job outside a stored cancellation, that cancellation is already over, so its jobs never get the id. */
+  #successorsInCascade(job: TrackedJob): TrackedJob[] {
+    const waiting = this.behind(job.id);
+    return waiting.length === 0 || this.isBeingCancelled(job)
+      ? waiting
+      : waiting.filter((each) => !this.isBeingCancelled(each));
   }
 
   hasUnfinishedTick(schedule: string): boolean {
@@ -240,6 +249,9 @@ export class TrackedStore {
     const inline = hasRecords ? undefined : job.content;
     // The index still has a job that has just got its id.
     job.followers = hasId ? this.indexes.behind.count([id]) - Math.sign(job.behindOrder) : 0;
+    // A caller that waits for the last job of the id would otherwise wait for one that never gets it.
+    if (job.followers > 0 && job.isFinished && this.hasCascade)
+      job.followers = this.#successorsInCascade(job).length;
     if (hasId) this.#write(statusRecord(id, job, hasRecords, job.isFinished ? undefined : inline));
     if (asideKey !== undefined) this.#write(statusRecord(asideKey, job, hasRecords, inline));
     // These two statuses are never written again, so the row does not need their texts.
