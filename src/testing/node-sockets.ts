@@ -6,9 +6,10 @@ import type { ListenAddress, Sockets } from '../core/transport/tcp/sockets.ts';
 
 /**
  * Ports are chosen below the ephemeral range, so that an outgoing connection cannot take the port of a
- * stopped node before it restarts.
+ * stopped node before it restarts. They are above 10080, the last of the Fetch standard's "bad ports", which
+ * `fetch` and browsers block.
  */
-const PORT_MIN = 10_000;
+const PORT_MIN = 10_081;
 const PORT_MAX = 32_000;
 const DRAWS_MAX = 100;
 /**
