@@ -38,6 +38,30 @@ export const CORRECTIONS: readonly Correction[] = [
   },
 ];
 
+/** A step of a released test that races with a running node. Its replacement leaves the test's expectations as they are. */
+interface Race {
+  readonly file: string;
+  readonly step: string;
+  readonly replacement: string;
+}
+
+export const RACES: readonly Race[] = [
+  {
+    // The node creates files while the directory is being removed.
+    file: 'test/testing/faults.test.ts',
+    step: "await rm(dataDir, { recursive: true });\n  await writeFile(dataDir, 'in the way');",
+    replacement: `const fs = process.getBuiltinModule('node:fs');
+  fs.renameSync(dataDir, dataDir + '-moved');
+  fs.writeFileSync(dataDir, 'in the way');`,
+  },
+  {
+    // The node may already have failed on a file of its own, which leaves two nodes for the topic.
+    file: 'test/testing/faults.test.ts',
+    step: "createTopic({ name: 'more', partitions: 6 })",
+    replacement: "createTopic({ name: 'more', partitions: 6, replicationFactor: 2 })",
+  },
+];
+
 /** A default of a connector that differs from that of a release, although its configs behave as they did. */
 interface ChangedDefault {
   readonly release: string;

@@ -1,4 +1,4 @@
-/** Runs the public-API tests of each release, unchanged, against today's package. */
+/** Runs the public-API tests of each release against today's package. Only the steps in `RACES` are changed. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -16,7 +16,7 @@ import {
   sameAsNewer,
 } from './checkout.ts';
 import { publicTests, redirectSources } from './public-tests.ts';
-import { CORRECTIONS, RELEASES } from './releases.ts';
+import { CORRECTIONS, RACES, RELEASES } from './releases.ts';
 
 const PARTS = ['client', 'cli', 'docs', 'nest', 'schema', 'streams', 'testing'];
 
@@ -50,6 +50,14 @@ async function run(dir: string, include: readonly string[]) {
   });
 }
 
+function removeRaces(dir: string) {
+  for (const { file, step, replacement } of RACES) {
+    const text = readFileSync(join(dir, file), 'utf8');
+    expect(text).toContain(step);
+    writeFileSync(join(dir, file), text.replace(step, replacement));
+  }
+}
+
 for (const release of RELEASES)
   test.runIf(hasCommit(release))(
     `the public-API tests of ${release} pass, except for corrected results`,
@@ -65,6 +73,7 @@ for (const release of RELEASES)
       const tests = all.filter(({ file, files }) => file.startsWith('test/docs/') || !isSame(files));
       installToday(dir);
       redirectSources(dir, tests, exports);
+      removeRaces(dir);
 
       const results = await run(
         dir,
