@@ -38,7 +38,7 @@ spec:
           # Each step runs only if the previous one has succeeded.
           initContainers:
             - name: create
-              image: &image odradek:1.0.0
+              image: &image odradek:1.1.0
               args: [backup, create, $(BACKUP_STORE), --bootstrap, "ws://odradek:7001"]
               envFrom: &environment
                 - secretRef: { name: odradek-backup }

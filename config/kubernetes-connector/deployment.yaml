@@ -58,7 +58,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: connector
-          image: odradek:1.0.0
+          image: odradek:1.1.0
           args: [source, postgres, --config, /etc/odradek/connector.yaml, --metrics-port, "9400", --metrics-host, 0.0.0.0]
           ports:
             - { name: metrics, containerPort: 9400 }

@@ -46,7 +46,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: odradek }
       containers:
         - name: odradek
-          image: odradek:1.0.0
+          image: odradek:1.1.0
           ports:
             - { name: ws, containerPort: 7001 }
             - { name: kafka, containerPort: 9091 }
