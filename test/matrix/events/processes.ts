@@ -3,12 +3,15 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
-import type { Cell } from '../cell.ts';
+import type { Feature } from '../feature.ts';
 import { start } from './commands.ts';
 
 export const IDS = [1, 2, 3];
 
-export async function processesOf(cell: Cell) {
+export async function processesOf(cell: {
+  readonly dir: string;
+  readonly feature?: Pick<Feature, 'config'>;
+}) {
   const basePort = await freeBasePort(IDS.length);
   const addressOf = (id: number) => `127.0.0.1:${basePort + id}`;
   const statusOf = (id: number, probe: 'healthz' | 'readyz' | 'insyncz') =>
@@ -19,7 +22,7 @@ export async function processesOf(cell: Cell) {
       const file = join(cell.dir, `${nodeId}.json`);
       const voters = IDS.map((id) => `${id}@${addressOf(id)}`);
       const own = { nodeId, voters, port: basePort + nodeId, dataDir: join(cell.dir, `${nodeId}`) };
-      writeFileSync(file, JSON.stringify({ ...cell.feature.config, ...own }));
+      writeFileSync(file, JSON.stringify({ ...cell.feature?.config, ...own }));
       return start(['start', '--config', file], root, env);
     },
     statusOf,
