@@ -29,10 +29,11 @@ shop: build ## Run a shop with an outbox and change data capture (requires Postg
 
 ##@ Develop
 build: dist/.built ## Install the dependencies and compile to dist/
+# Only the built package imports the subpaths of package.json, so knip would report them in a clone that is not built.
 check: node_modules/.installed ## Check types, lint, formatting, unused code and layer rules
 	@echo "types";   npx --no-install tsc -p tsconfig.json --noEmit --singleThreaded && npx --no-install tsc -p src/console --noEmit --singleThreaded && npx --no-install tsc -p src/core --singleThreaded || { echo "make check: fix the types above."; exit 1; }
 	@echo "lint and format"; npx --no-install biome check . || { echo "make check: 'make format' repairs most of the above; fix the rest by hand."; exit 1; }
-	@echo "unused";  npx --no-install knip --no-progress --no-config-hints || { echo "make check: delete what is listed above, or use it."; exit 1; }
+	@echo "unused";  npx --no-install knip --no-progress --no-config-hints --exclude subpaths || { echo "make check: delete what is listed above, or use it."; exit 1; }
 	@echo "layers, platform, planted bugs"; npx --no-install vitest run test/tidy || { echo "make check: each line above says what to use instead."; exit 1; }
 format: node_modules/.installed ## Format the code and apply safe lint fixes
 	npx --no-install biome check --write .
