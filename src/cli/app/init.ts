@@ -105,7 +105,7 @@ function addDependencies(manifest: Manifest, directory: string): string[] {
   };
   // `odradek run` requires tsx in production too.
   add('dependencies', 'tsx', PEER_RANGES.tsx);
-  add('devDependencies', '@types/node', '^20.19.0');
+  add('devDependencies', '@types/node', '^26.6.0');
   add('devDependencies', 'typescript', '^7.1.0');
   if (isListed('odradek')) return [];
   const remedy = 'before you deploy, install Odradek from its Git URL or its tarball';

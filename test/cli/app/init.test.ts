@@ -5,6 +5,14 @@ import { initApp } from '../../../src/cli/app/init.ts';
 import { root } from '../support/bin.ts';
 import { Project } from './project.ts';
 
+test('a new project gets the types of the oldest supported Node.js', () => {
+  const project = new Project();
+  initApp(project.directory, 'app.ts');
+  const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const range = JSON.parse(project.read('package.json')).devDependencies['@types/node'];
+  expect(range.match(/\d+/)[0]).toBe(engines.node.match(/\d+/)[0]);
+});
+
 test('a new project links to this copy of Odradek, so npm never looks its name up', () => {
   const project = new Project();
   const { written, warnings } = initApp(project.directory, 'app.ts');
