@@ -124,15 +124,17 @@ export class TrackedStore {
 
   /** Returns the job that gets the id of a job that has finished. */
   successorOf(job: TrackedJob): TrackedJob | undefined {
-    return this.hasCascade ? this.#successorsInCascade(job)[0] : this.#firstIn(this.indexes.behind, job.id);
+    return this.hasCascade
+      ? this.#successorsInCascade(job).next().value
+      : this.#firstIn(this.indexes.behind, job.id);
   }
 
   /** For a job outside a stored cancellation, that cancellation is already over, so its jobs never get the id. */
-  #successorsInCascade(job: TrackedJob): TrackedJob[] {
-    const waiting = this.behind(job.id);
-    return waiting.length === 0 || this.isBeingCancelled(job)
-      ? waiting
-      : waiting.filter((each) => !this.isBeingCancelled(each));
+  *#successorsInCascade(job: TrackedJob): Generator<TrackedJob, undefined> {
+    for (const entry of this.indexes.behind.under([job.id])) {
+      const waiting = this.jobOf(entry);
+      if (this.isBeingCancelled(job) || !this.isBeingCancelled(waiting)) yield waiting;
+    }
   }
 
   hasUnfinishedTick(schedule: string): boolean {
@@ -251,7 +253,7 @@ export class TrackedStore {
     job.followers = hasId ? this.indexes.behind.count([id]) - Math.sign(job.behindOrder) : 0;
     // A caller that waits for the last job of the id would otherwise wait for one that never gets it.
     if (job.followers > 0 && job.isFinished && this.hasCascade)
-      job.followers = this.#successorsInCascade(job).length;
+      job.followers = this.#successorsInCascade(job).reduce((count) => count + 1, 0);
     if (hasId) this.#write(statusRecord(id, job, hasRecords, job.isFinished ? undefined : inline));
     if (asideKey !== undefined) this.#write(statusRecord(asideKey, job, hasRecords, inline));
     // These two statuses are never written again, so the row does not need their texts.
