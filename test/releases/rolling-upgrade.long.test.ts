@@ -30,7 +30,7 @@ const upTo = (count: number) => Array.from({ length: count }, (_, n) => n);
 async function startProgram({ json, text }: typeof today, client: today.Odradek) {
   for (const name of ['orders', 'copies']) await client.admin().createTopic({ name, partitions: 6 });
   const sent = new Map(upTo(CALLERS).map((caller) => [`caller-${caller}`, 0]));
-  const copies = new Map([...sent.keys()].map((key) => [key, [] as number[]]));
+  const copies = new Map([...sent.keys()].map((key) => [key, [] as unknown[]]));
   const jobs = Object.entries(JOB_OPTIONS).map(([kind, optionsOf]) => ({
     queue: client.queue<number>(kind),
     optionsOf,
@@ -139,7 +139,7 @@ test.runIf(hasCommit(RELEASE))(
     expect(program.copies).toEqual(expected);
     for (const { added, done } of program.jobs) expect([...done].sort((a, b) => a - b)).toEqual(upTo(added));
 
-    const stored = new Map([...expected.keys()].map((key) => [key, [] as number[]]));
+    const stored = new Map([...expected.keys()].map((key) => [key, [] as unknown[]]));
     const consumer = clientOf(today).consumer({ group: 'today', value: today.json<number>() });
     consumer.subscribe('orders');
     const records = [...expected.values()].flat().length;
