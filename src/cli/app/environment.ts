@@ -52,7 +52,7 @@ export function readEnvFile(path = ENV_FILE): Variables {
   }
 }
 
-/** Reads the syntax of dotenv. In Node.js 20, `util.parseEnv` loses the variable after a line of spaces or other text. */
+/** Reads the syntax of dotenv. `util.parseEnv` would truncate a value at an escaped quote. */
 function variablesIn(text: string): Variables {
   const variables = new Map<string, string>();
   const lines = text.split(/\r\n?|\n/);

@@ -67,10 +67,7 @@ export async function loadApp(file: string): Promise<AnyApp> {
         );
       await importModule(pathToFileURL(tsx).href);
     }
-    // Node.js 20 cannot import a CommonJS module whose source a loader supplies.
-    exported = path.endsWith('.cts')
-      ? createRequire(path)(path)
-      : defaultOf(await importModule(pathToFileURL(path).href));
+    exported = defaultOf(await importModule(pathToFileURL(path).href));
   } catch (error) {
     throw new LoadError('LOAD_FAILED', `cannot load ${file}: ${withOwnFrames(asError(error))}`);
   }

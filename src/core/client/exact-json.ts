@@ -132,7 +132,7 @@ function isOrdinary(value: unknown, depth: number): boolean {
     const field = value[name as keyof object];
     if (typeof field !== 'string' && !isOrdinary(field, depth + 1)) return false;
   }
-  // Before Node.js 22, the constructor of an iterator is Object.
+  // In a browser without iterator helpers, the constructor of an iterator is Object.
   return !isEmpty || !(Symbol.toStringTag in value);
 }
 

@@ -4,8 +4,8 @@ import { AsyncResource } from 'node:async_hooks';
 import type { Isolate } from '../ports.ts';
 
 /**
- * Captures the current async context. `AsyncLocalStorage.snapshot` is not enough: before Node.js 24, `enterWith`
- * would change the snapshot itself, so each call needs a resource of its own.
+ * Captures the current async context. Each call gets a resource of its own, because a store that is built on async
+ * hooks keeps its value on the resource, where one job's change would reach the next job.
  */
 export function captureContext(): Isolate {
   const origin = new AsyncResource('OdradekWorker');

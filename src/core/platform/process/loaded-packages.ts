@@ -11,7 +11,7 @@ export interface PackageCopy<Exports> {
   readonly exports: Exports;
 }
 
-/** Node.js 20 has no public hook for `require`. An `import` of a CommonJS package uses these members too. */
+/** The public hooks of `node:module` do not see a module's exports. An `import` of a CommonJS package uses these members too. */
 interface Loader {
   readonly _cache?: Record<string, Module | undefined>;
   _resolveFilename?: (request: string, parent?: Module | null, ...others: unknown[]) => string;

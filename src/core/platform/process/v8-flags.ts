@@ -38,8 +38,9 @@ export function startWithSmallHeap(): () => void {
 }
 
 /**
- * Lets a semi-space grow to about 8 MiB while collections are frequent. V8 accepts `--max-semi-space-size` only on the command line, and
- * even a light load would grow the young generation to 128 MiB. A long synchronous task can still exceed it.
+ * Lets a semi-space grow to about 8 MiB while collections are frequent. V8 accepts `--max-semi-space-size` only on
+ * the command line, and even a light load would grow the young generation to 128 MiB. A long synchronous task can
+ * still exceed the limit.
  */
 export function limitYoungGeneration(): void {
   if (process.versions.bun) return;

@@ -33,12 +33,6 @@ const MARKS: readonly (readonly [TextEncoding, Buffer])[] = [
   ['utf-16be', Buffer.of(0xfe, 0xff)],
 ];
 
-/**
- * The characters of Windows-1252 from 0x80 to 0x9f. This table is needed because TextDecoder wrongly decodes
- * these bytes as control characters in many releases of Node.js 20 to 24.
- */
-const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
-
 /** Decodes the text of a file. @throws Error naming the line that cannot be decoded */
 export function textOf(bytes: Uint8Array): string {
   const { encoding, markBytes } = startOf(bytes, 'utf-8');
@@ -104,10 +98,7 @@ class TextReader {
 
 const lineEnds = (text: string): number => text.split('\n').length - 1;
 
-function windows1252(bytes: Uint8Array): string {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  return text.replace(/[\x80-\x9f]/g, (letter) => WINDOWS_1252.charAt(letter.charCodeAt(0) - 0x80));
-}
+const windows1252 = (bytes: Uint8Array): string => new TextDecoder('windows-1252').decode(bytes);
 
 function startOf(bytes: Uint8Array, expected: TextEncoding): Start {
   for (const [encoding, mark] of MARKS)

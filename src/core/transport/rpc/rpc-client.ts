@@ -65,9 +65,7 @@ export class RpcClient {
 
   constructor(options: RpcClientOptions) {
     this.url = options.url;
-    // In Node.js 20, a literal that starts with a spread and adds properties has a hidden class of its own. With
-    // thousands of clients in a process, each read of an option would then miss V8's caches.
-    this.#options = Object.assign({}, DEFAULTS, options);
+    this.#options = { ...DEFAULTS, ...options };
     this.#deadlines = new Deadlines(options.clock, options.timers);
   }
 

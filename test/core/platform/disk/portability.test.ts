@@ -31,23 +31,10 @@ test('other users have no access to the directories and files that a node create
 /** The `statfs` result of a Docker Desktop bind mount. */
 const VIRTIOFS = { type: 0x65735546, bsize: 2 ** 20, blocks: 1000, bavail: 250 };
 
-test('free space is counted in frsize', async () => {
-  expect(await spaceFrom({ ...VIRTIOFS, frsize: 512 }, tmpdir())).toEqual({
-    totalBytes: 512_000,
-    usableBytes: 128_000,
-  });
+test('free space is counted in frsize, which Node.js reports', () => {
+  expect(statfsSync(tmpdir())).toMatchObject({ frsize: expect.any(Number) });
+  expect(spaceFrom({ ...VIRTIOFS, frsize: 512 })).toEqual({ totalBytes: 512_000, usableBytes: 128_000 });
 });
-
-test.skipIf(process.platform !== 'linux')(
-  'where Node.js reports no frsize, the block size comes from stat',
-  async () => {
-    const { bsize } = statfsSync(tmpdir());
-    expect(await spaceFrom(VIRTIOFS, tmpdir())).toEqual({
-      totalBytes: 1000 * bsize,
-      usableBytes: 250 * bsize,
-    });
-  },
-);
 
 test('a directory is not synced on Windows, where that always fails', async () => {
   const dir = temporaryDirectory();
