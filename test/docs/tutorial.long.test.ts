@@ -1,15 +1,20 @@
-/** Follows the tutorial as its reader does: in one shell, from the installed package, with a database and a browser. */
+/**
+ * Follows the tutorial as its reader does: in one shell, from the installed package, with a database and a browser.
+ * `INSTALL=all` also installs the last commit from Git, which takes minutes.
+ */
 
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';
-import { installerEnv } from '../compat/client-packages.ts';
+import { clientExample } from '../cli/support/readme.ts';
+import { installerEnv, npmProject } from '../compat/client-packages.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
-import { packBuild } from '../package/support.ts';
+import { packBuild, root, run } from '../package/support.ts';
 import { Shell } from './shell.ts';
 
 const BLOCK = /^(?:(Add this line at the top of )?`([\w.]+)`:\n\n)?```(\w+)\n(.*?)^```$/gms;
@@ -34,15 +39,43 @@ test('the shop requires 2 programs, 8 command lines, 6 more for a secure cluster
   expect(TUTORIAL).not.toMatch(/ya?ml/i);
 });
 
-test.skipIf(!chromium || !hasPostgres)(
-  'the tutorial works from start to end',
+type Installation = readonly [manager: 'npm' | 'pnpm', source: 'tarball' | 'Git URL'];
+
+const INSTALLATIONS = (
+  process.env.INSTALL === 'all' ? (['tarball', 'Git URL'] as const) : (['tarball'] as const)
+).flatMap((source): Installation[] => [
+  ['npm', source],
+  ['pnpm', source],
+]);
+
+/** Returns the tutorial for a package manager. The reader of pnpm takes the first command from the README. */
+async function tutorialFor([manager, source]: Installation, home: string): Promise<string> {
+  const tarball = source === 'tarball' && (await packBuild(home));
+  const commit = (await run(root, 'git', 'rev-parse', 'HEAD')).trim();
+  const withPaths = (text: string) =>
+    tarball
+      ? text.replace(/git\+file:\/\/\/path\/to\/clone|\/path\/to\/clone\S+\.tgz/, tarball)
+      : text.replaceAll('file:///path/to/clone', pathToFileURL(root).href).replace('#COMMIT', `#${commit}`);
+  if (manager === 'npm') return withPaths(TUTORIAL);
+  const add = readFileSync('README.md', 'utf8').match(/^pnpm add .*/gm)?.[tarball ? 0 : 1];
+  const tools = npmProject('pnpm@12.32.0');
+  const first = `PATH="${tools}/node_modules/.bin:$PATH"\nmkdir shop\n(cd shop && ${add})`;
+  return withPaths(
+    TUTORIAL.replace(/^npm install --prefix .*/m, () => first)
+      .replace(/^npm install/gm, 'pnpm add')
+      .replace(/^npm /gm, 'pnpm '),
+  );
+}
+
+test.skipIf(!chromium || !hasPostgres).each(INSTALLATIONS)(
+  "the tutorial and the README's program work with %s and the %s",
   { timeout: 900_000 },
-  async () => {
+  async (...installation) => {
     const home = mkdtempSync(join(tmpdir(), 'odradek-tutorial-'));
-    const [postgres, browser, tarball, basePort] = await Promise.all([
+    const [postgres, browser, tutorial, basePort] = await Promise.all([
       Postgres.start(),
       launch(),
-      packBuild(home),
+      tutorialFor(installation, home),
       freeBasePort(4),
     ]);
     const shell = new Shell(home, {
@@ -62,7 +95,7 @@ test.skipIf(!chromium || !hasPostgres)(
 
     // Only the reader's own paths and the ports are replaced.
     const shop = `http://127.0.0.1:${basePort + 4}`;
-    const text = TUTORIAL.replace('git+file:///path/to/clone', tarball)
+    const text = tutorial
       .replace('postgres://postgres:secret@127.0.0.1/shop', postgres.url)
       .replace(/\b(?:3000|7001)\b/g, (port) => `${basePort + (port === '3000' ? 4 : 1)}`)
       .replace(/^odradek dev app.ts/m, `$& --set port=${basePort + 1} --set kafka.port= --set registry.port=`)
@@ -99,6 +132,11 @@ test.skipIf(!chromium || !hasPostgres)(
           await open();
           await order(1, 'Orders: 1. Total: €12.');
           await shell.run('odradek queues job invoices ada/1 | grep /invoices/1.pdf');
+          const program = clientExample().replace('7001', `${basePort + 1}`);
+          writeFileSync(join(home, 'shop/hello.mjs'), program);
+          await shell.run('node hello.mjs &');
+          await printed('en hello 0');
+          await shell.run('kill -INT $!; wait $!');
         },
       ],
       [
