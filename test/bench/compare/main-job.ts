@@ -9,16 +9,22 @@ type Peer = Exclude<ClientName, 'odradek'>;
 
 const TIMEOUT_MS = 120_000;
 const PROMPT_CONSUMER = { 'fetch.queue.backoff.ms': 10, 'js.consumer.max.batch.size': -1 };
-const confluent = (lingerMs: number) => ({
-  producer: { 'linger.ms': lingerMs, 'socket.nagle.disable': true },
+const confluent = (producer: object) => ({
+  producer: { ...producer, 'socket.nagle.disable': true },
   consumer: PROMPT_CONSUMER,
 });
 /** Each peer runs with each of its settings, and its best result counts. Only Confluent's client batches sends. */
-const SETTINGS: Readonly<Record<ClientName, readonly object[]>> = {
+const SETTINGS: Readonly<Record<ClientName, readonly { readonly producer?: object }[]>> = {
   odradek: [{}],
   kafkajs: [{}],
   platformatic: [{}],
-  confluent: [confluent(0), confluent(1)],
+  // Kafka handles one request of a connection at a time. With a short linger and no limit on the requests in flight,
+  // each released caller gets a request of its own, so the last two settings make larger batches.
+  confluent: [
+    confluent({ 'linger.ms': 0 }),
+    confluent({ 'linger.ms': 5 }),
+    confluent({ 'linger.ms': 0, 'max.in.flight': 1 }),
+  ],
 };
 
 export function runningMainJob(callers: number) {
@@ -35,7 +41,10 @@ export function runningMainJob(callers: number) {
         await withTopic(contender, PARTITIONS, async (topic) => {
           const all = [...args, bootstrap, topic, `${callers}`, JSON.stringify(settings)];
           const { stdout } = await promisify(execFile)(node, all, { timeout: TIMEOUT_MS });
-          rate = Math.max(rate, Number(stdout.trimEnd().split('\n').at(-1)));
+          const result = Number(stdout.trimEnd().split('\n').at(-1));
+          if (settings.producer)
+            console.log(`        ${name} ${JSON.stringify(settings.producer)}: ${result.toFixed(0)}`);
+          rate = Math.max(rate, result);
         });
       return rate;
     };
