@@ -10,11 +10,13 @@ interface Machines {
 
 /** Clocks that differ by no more than this agree. */
 const TOLERANCE_MS = 5000;
+/** A node with a wrong clock reads the time over the network, which is uncertain by half of a round trip of up to 2 s. */
+const READING_ERROR_MS_MAX = 1000;
 
 /**
  * Tracks how far the time of the cluster may ever have been from the true time. These bounds are the tolerance of the
  * checks, which is 1 ms without clock faults. A clock counts only while another node's agrees with it, so one wrong
- * clock widens nothing.
+ * clock widens the bounds only by the error of a reading.
  */
 export class NodeClocks {
   readonly #cluster: Machines;
@@ -45,10 +47,13 @@ export class NodeClocks {
   /** Must be called before a clock jumps or changes its speed. */
   measure(): void {
     const leadsMs = this.#cluster.nodes.map(({ machine }) => machine.wallMs() - this.trueMs);
-    for (const leadMs of leadsMs) {
-      if (leadsMs.filter((other) => Math.abs(other - leadMs) <= TOLERANCE_MS).length < 2) continue;
-      this.#aheadMs = Math.max(this.#aheadMs, leadMs);
-      this.#behindMs = Math.max(this.#behindMs, -leadMs);
+    const agreeing = leadsMs.filter(
+      (leadMs) => leadsMs.filter((other) => Math.abs(other - leadMs) <= TOLERANCE_MS).length >= 2,
+    );
+    const errorMs = agreeing.length < leadsMs.length ? READING_ERROR_MS_MAX : 0;
+    for (const leadMs of agreeing) {
+      this.#aheadMs = Math.max(this.#aheadMs, leadMs + errorMs);
+      this.#behindMs = Math.max(this.#behindMs, -leadMs + errorMs);
     }
   }
 
