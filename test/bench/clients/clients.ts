@@ -1,5 +1,6 @@
 /** The clients for Node.js that the benchmarks compare. Each has an adapter file in this directory. */
 import { existsSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
 import { npmPackage } from '../../compat/client-packages.ts';
 
@@ -13,6 +14,8 @@ const DIRECTORIES: Readonly<Record<ClientName, () => string | undefined>> = {
   confluent: () => {
     // This client compiles its native addon if it cannot download it. This links it to the system libraries.
     process.env.CKJS_LINKING ??= 'dynamic';
+    // Its build starts a compiler for every file at once, unless make has a limit on the load.
+    process.env.GNUMAKEFLAGS ??= `--load-average=${availableParallelism()}`;
     return npmPackage('@confluentinc/kafka-javascript', '1.11.1', 'with scripts');
   },
 };
