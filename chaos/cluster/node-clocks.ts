@@ -10,7 +10,7 @@ interface Machines {
 
 /** Clocks that differ by no more than this agree. */
 const TOLERANCE_MS = 5000;
-/** A node with a wrong clock reads the time over the network, which is uncertain by half of a round trip of up to 2 s. */
+/** A node discards a reading of another clock whose round trip took more than twice this long. */
 const READING_ERROR_MS_MAX = 1000;
 
 /**
@@ -50,11 +50,22 @@ export class NodeClocks {
     const agreeing = leadsMs.filter(
       (leadMs) => leadsMs.filter((other) => Math.abs(other - leadMs) <= TOLERANCE_MS).length >= 2,
     );
-    const errorMs = agreeing.length < leadsMs.length ? READING_ERROR_MS_MAX : 0;
+    const wrong = this.#cluster.nodes.filter((_, at) => !agreeing.includes(leadsMs[at]));
+    const errorMs = Math.max(0, ...wrong.map(({ machine }) => this.#readingErrorMs(machine.name)));
     for (const leadMs of agreeing) {
       this.#aheadMs = Math.max(this.#aheadMs, leadMs + errorMs);
       this.#behindMs = Math.max(this.#behindMs, -leadMs + errorMs);
     }
+  }
+
+  /** A node with a wrong clock reads the time over the network, and assumes that both directions are equally slow. */
+  #readingErrorMs(name: string): number {
+    const { links } = this.#cluster.world.network;
+    const transitsMs = this.#cluster.nodes.flatMap(({ machine }) => [
+      links.longestTransitMs(name, machine.name),
+      links.longestTransitMs(machine.name, name),
+    ]);
+    return Math.min(Math.ceil(Math.max(...transitsMs) / 2), READING_ERROR_MS_MAX);
   }
 
   /** Sets the wall clock of one node. Unless `keepsOthers` is set, it is the only one that is wrong afterwards. */
