@@ -69,6 +69,7 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     'json',
     'key-index',
     'placeholders',
+    'rolling-upgrade',
     'sources',
     'tests',
     'tracked-jobs',

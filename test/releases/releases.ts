@@ -45,6 +45,9 @@ interface Race {
   readonly replacement: string;
 }
 
+/** The releases that have these steps. */
+export const RACING_RELEASES = ['124c267d', 'f02b889a', 'b49bbf1d', '3e067593'];
+
 export const RACES: readonly Race[] = [
   {
     // The node creates files while the directory is being removed.

@@ -10,6 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import * as today from '../../src/client/node.ts';
 import { PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { IDS, processesOf } from '../matrix/events/processes.ts';
+import { PATIENCE } from '../patience.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { builtRelease, hasCommit, SLOW } from './checkout.ts';
 import { RELEASES } from './releases.ts';
@@ -143,7 +144,8 @@ test.runIf(hasCommit(RELEASE))(
     const consumer = clientOf(today).consumer({ group: 'today', value: today.json<number>() });
     consumer.subscribe('orders');
     const records = [...expected.values()].flat().length;
-    for (let count = 0; count < records;)
+    const deadlineMs = performance.now() + PATIENCE.timeout;
+    for (let count = 0; count < records && performance.now() < deadlineMs;)
       for (const { key, value } of await consumer.poll()) {
         stored.get(today.text(key) ?? '')?.push(value);
         count++;

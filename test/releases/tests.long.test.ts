@@ -16,7 +16,7 @@ import {
   sameAsNewer,
 } from './checkout.ts';
 import { publicTests, redirectSources } from './public-tests.ts';
-import { CORRECTIONS, RACES, RELEASES } from './releases.ts';
+import { CORRECTIONS, RACES, RACING_RELEASES, RELEASES } from './releases.ts';
 
 const PARTS = ['client', 'cli', 'docs', 'nest', 'schema', 'streams', 'testing'];
 
@@ -73,7 +73,7 @@ for (const release of RELEASES)
       const tests = all.filter(({ file, files }) => file.startsWith('test/docs/') || !isSame(files));
       installToday(dir);
       redirectSources(dir, tests, exports);
-      removeRaces(dir);
+      if (RACING_RELEASES.includes(release)) removeRaces(dir);
 
       const results = await run(
         dir,
