@@ -22,6 +22,7 @@ const SETTINGS: Readonly<Record<ClientName, readonly { readonly producer?: objec
   // each released caller gets a request of its own, so the last two settings make larger batches.
   confluent: [
     confluent({ 'linger.ms': 0 }),
+    confluent({ 'linger.ms': 1 }),
     confluent({ 'linger.ms': 5 }),
     confluent({ 'linger.ms': 0, 'max.in.flight': 1 }),
   ],
