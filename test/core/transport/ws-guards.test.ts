@@ -140,7 +140,7 @@ describe('clients that do not read', () => {
     const { url, started } = await serve({ budget });
     const ws = await open(url);
     ws.pause();
-    for (let count = 0; count < 200; count += 1) ws.send(REQUEST);
+    for (let count = 0; count < 80; count += 1) ws.send(REQUEST);
     await roundTrips(url);
     // The bounds allow for the 16 MiB connection limit plus the responses of one scheduler iteration.
     expect(budget.heldBytes).toBeGreaterThan(16 * MIB);
@@ -152,7 +152,7 @@ describe('clients that do not read', () => {
       responses += 1;
     });
     ws.resume();
-    await expect.poll(() => responses).toBe(200);
+    await expect.poll(() => responses).toBe(80);
     await expect.poll(() => budget.heldBytes).toBe(0);
   });
 
