@@ -167,7 +167,7 @@ export class ClientContext {
       tracer: tracing?.forClient(clientId),
     });
     this.linkRuntime = {
-      // Starting with a spread would give each client's runtime its own hidden class, as `RpcClient` explains.
+      // In older versions of V8, as in browsers, a leading spread gives each client's runtime its own hidden class.
       bootstrap,
       ...ports,
       ...link,

@@ -83,7 +83,6 @@ class TextReader {
   }
 
   read(bytes: Uint8Array, isLast = false): string {
-    if (this.#encoding === 'windows-1252' || this.#encoding === 'latin1') return windows1252(bytes);
     const text = this.#lenient.decode(bytes, { stream: !isLast });
     try {
       this.#strict.decode(bytes, { stream: !isLast });
@@ -97,8 +96,6 @@ class TextReader {
 }
 
 const lineEnds = (text: string): number => text.split('\n').length - 1;
-
-const windows1252 = (bytes: Uint8Array): string => new TextDecoder('windows-1252').decode(bytes);
 
 function startOf(bytes: Uint8Array, expected: TextEncoding): Start {
   for (const [encoding, mark] of MARKS)
