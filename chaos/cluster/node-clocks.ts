@@ -10,13 +10,11 @@ interface Machines {
 
 /** Clocks that differ by no more than this agree. */
 const TOLERANCE_MS = 5000;
-/** A node discards a reading of another clock whose round trip took more than twice this long. */
-const READING_ERROR_MS_MAX = 1000;
 
 /**
  * Tracks how far the time of the cluster may ever have been from the true time. These bounds are the tolerance of the
  * checks, which is 1 ms without clock faults. A clock counts only while another node's agrees with it, so one wrong
- * clock widens the bounds only by the error of a reading.
+ * clock widens nothing.
  */
 export class NodeClocks {
   readonly #cluster: Machines;
@@ -47,25 +45,11 @@ export class NodeClocks {
   /** Must be called before a clock jumps or changes its speed. */
   measure(): void {
     const leadsMs = this.#cluster.nodes.map(({ machine }) => machine.wallMs() - this.trueMs);
-    const agreeing = leadsMs.filter(
-      (leadMs) => leadsMs.filter((other) => Math.abs(other - leadMs) <= TOLERANCE_MS).length >= 2,
-    );
-    const wrong = this.#cluster.nodes.filter((_, at) => !agreeing.includes(leadsMs[at]));
-    const errorMs = Math.max(0, ...wrong.map(({ machine }) => this.#readingErrorMs(machine.name)));
-    for (const leadMs of agreeing) {
-      this.#aheadMs = Math.max(this.#aheadMs, leadMs + errorMs);
-      this.#behindMs = Math.max(this.#behindMs, -leadMs + errorMs);
+    for (const leadMs of leadsMs) {
+      if (leadsMs.filter((other) => Math.abs(other - leadMs) <= TOLERANCE_MS).length < 2) continue;
+      this.#aheadMs = Math.max(this.#aheadMs, leadMs);
+      this.#behindMs = Math.max(this.#behindMs, -leadMs);
     }
-  }
-
-  /** A node with a wrong clock reads the time over the network, and assumes that both directions are equally slow. */
-  #readingErrorMs(name: string): number {
-    const { links } = this.#cluster.world.network;
-    const transitsMs = this.#cluster.nodes.flatMap(({ machine }) => [
-      links.longestTransitMs(name, machine.name),
-      links.longestTransitMs(machine.name, name),
-    ]);
-    return Math.min(Math.ceil(Math.max(...transitsMs) / 2), READING_ERROR_MS_MAX);
   }
 
   /** Sets the wall clock of one node. Unless `keepsOthers` is set, it is the only one that is wrong afterwards. */

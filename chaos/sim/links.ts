@@ -31,7 +31,6 @@ export interface LinkConditions {
  * individually.
  */
 export class Links {
-  readonly #longestTransitsMs = new Map<string, number>();
   /** The active delays for each direction. */
   readonly #delays = new Map<string, number[]>();
   readonly #stalls = new Map<string, number>();
@@ -70,15 +69,6 @@ export class Links {
 
   isStalled(from: string, to: string): boolean {
     return this.#stalls.size > 0 && this.#stalls.has(pairOf(from, to));
-  }
-
-  noteTransit(from: string, to: string, ms: number): void {
-    if (ms > this.longestTransitMs(from, to)) this.#longestTransitsMs.set(pairOf(from, to), ms);
-  }
-
-  /** Returns the longest time that a message has taken in this direction so far. */
-  longestTransitMs(from: string, to: string): number {
-    return this.#longestTransitsMs.get(pairOf(from, to)) ?? 0;
   }
 }
 

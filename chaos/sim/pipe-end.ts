@@ -18,7 +18,6 @@ export interface Frame {
   /** The message's checksum, or 0 for a control packet. */
   readonly checksum: number;
   readonly bytes: number;
-  readonly sentMs: number;
   readonly dueMs: number;
   readonly arrive: () => void;
 }

@@ -289,7 +289,7 @@ export class SimPipe {
     const linkMs = this.#options.network.links.delayMs(end.nodeName, this.#peer(end).nodeName);
     const dueMs = Math.max(this.#timeline.nowMs + this.#delayMs(bytes) + linkMs, end.lastDueMs);
     end.lastDueMs = dueMs;
-    const frame = { label, checksum, bytes, sentMs: this.#timeline.nowMs, dueMs, arrive };
+    const frame = { label, checksum, bytes, dueMs, arrive };
     if (bytes > 0 && !isOrdered && !this.#hasRepeated && random.chance(reorderRate))
       end.outgoing.splice(random.between(0, end.outgoing.length), 0, frame);
     else end.outgoing.push(frame);
@@ -323,7 +323,6 @@ export class SimPipe {
     const wasBuffered = this.#bufferedBytes(end) > 0;
     end.outgoing.shift();
     end.outgoingBytes -= frame.bytes;
-    this.#options.network.links.noteTransit(end.nodeName, peer.nodeName, this.#timeline.nowMs - frame.sentMs);
     this.#timeline.trace.add(frame.label, frame.bytes, frame.checksum);
     this.#schedulePump(end, Math.max(0, (end.outgoing[0]?.dueMs ?? 0) - this.#timeline.nowMs));
     if (wasBuffered && this.#bufferedBytes(end) === 0) this.#drained(end);

@@ -28,6 +28,8 @@ interface Reading {
   readonly offsetMs: number;
   readonly agreedOffsetMs: number | undefined;
   readonly atMs: number;
+  /** Half of the round trip, because the other node may have read its clock at any moment of it. */
+  readonly errorMs: number;
 }
 
 export interface ClockExchangeOptions {
@@ -138,7 +140,12 @@ export class ClockExchange implements NodeService {
       this.#silent.delete(nodeId);
       // A process that was paused gets the response before the timeout.
       if (atMs - sentAtMs <= ROUND_TRIP_MS_MAX)
-        this.#readings.set(nodeId, { offsetMs: wallMs - readAtMs, agreedOffsetMs, atMs });
+        this.#readings.set(nodeId, {
+          offsetMs: wallMs - readAtMs,
+          agreedOffsetMs,
+          atMs,
+          errorMs: atMs - readAtMs,
+        });
     } catch (error) {
       if (error instanceof RpcError && error.code === 'unsupported-version') this.#abstaining.add(nodeId);
       else this.#silent.add(nodeId);
@@ -160,7 +167,14 @@ export class ClockExchange implements NodeService {
     const ids = able.length > 0 ? able : [nodeId];
     const offsetsMs = ids.flatMap((id) => this.#readings.get(id)?.offsetMs ?? []);
     const [agreedOffsetMs] = ids.flatMap((id) => this.#readings.get(id)?.agreedOffsetMs ?? []);
-    clock.update({ size: ids.length, includesSelf: ids.includes(nodeId), offsetsMs, agreedOffsetMs });
+    const errorMs = Math.max(0, ...ids.map((id) => this.#readings.get(id)?.errorMs ?? 0));
+    clock.update({
+      size: ids.length,
+      includesSelf: ids.includes(nodeId),
+      offsetsMs,
+      agreedOffsetMs,
+      errorMs,
+    });
     this.#report(nowMs);
     if (sources.length === 1 && clock.isAgreed && nowMs - this.#storedAtMs >= STORE_INTERVAL_MS)
       this.#store(nowMs);

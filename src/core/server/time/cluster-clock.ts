@@ -33,6 +33,8 @@ export interface Electorate {
   readonly offsetsMs: readonly number[];
   /** The agreed time of one of those nodes, which a majority supported when more clocks could be read. */
   readonly agreedOffsetMs?: number | undefined;
+  /** The most by which one of those readings can be off. */
+  readonly errorMs?: number;
 }
 
 interface Jump {
@@ -59,6 +61,8 @@ export class ClusterClock implements Clock, TimeAgreement {
   #electorate: Electorate | undefined;
   #machineOffsetMs: number;
   #guessesUntilMs = Number.POSITIVE_INFINITY;
+  /** The error of the readings that last set the time. Later readings can support that time without improving it. */
+  #errorMs = 0;
 
   constructor(machine: Clock, storedMs?: number) {
     this.machine = machine;
@@ -97,6 +101,10 @@ export class ClusterClock implements Clock, TimeAgreement {
   get skewMs(): number {
     this.#observe();
     return this.#skewMs;
+  }
+
+  get readingErrorMs(): number {
+    return this.skewMs === 0 ? 0 : this.#errorMs;
   }
 
   get unconfirmedMs(): number {
@@ -147,14 +155,16 @@ export class ClusterClock implements Clock, TimeAgreement {
 
   #review(nowMs: number): void {
     if (!this.#electorate) return;
-    const { size, includesSelf, offsetsMs, agreedOffsetMs } = this.#electorate;
+    const { size, includesSelf, offsetsMs, agreedOffsetMs, errorMs = 0 } = this.#electorate;
     const range = supportedRange(includesSelf ? [this.#machineOffsetMs, ...offsetsMs] : offsetsMs, size);
     const state = this.#state;
+    const formerMs = this.#offsetMs;
     if (state.name !== 'unknown') this.#state = follow(state, range, nowMs);
     else if (range && range.latestMs - range.earliestMs <= FIRST_SPREAD_MS_MAX)
       this.#state = firstAgreement(range.earliestMs, size === 1 ? this.#storedMs : undefined, nowMs);
     else if (range && agreedOffsetMs !== undefined)
       this.#state = follow({ name: 'agreed', offsetMs: agreedOffsetMs, sinceMs: nowMs }, range, nowMs);
+    if (state.name === 'unknown' || this.#offsetMs !== formerMs) this.#errorMs = errorMs;
   }
 }
 

@@ -38,6 +38,21 @@ test.each([8 * DAY_MS, -TRUE_MS, 6_000])(
   },
 );
 
+test('a node with a wrong clock keeps the error of the readings that set its time', () => {
+  const { machine, clock } = node({ errorMs: DAY_MS });
+  const read = (errorMs: number, ...offsetsMs: number[]) =>
+    clock.update({ size: 3, includesSelf: true, offsetsMs: offsetsMs.map((ms) => TRUE_MS + ms), errorMs });
+  read(600, 500, 0);
+  expect(clock.readingErrorMs).toBe(600);
+  // One precise reading supports the time that is 500 ms ahead, but cannot correct it.
+  read(1, 0);
+  expect([clock.wallMs() - TRUE_MS, clock.readingErrorMs]).toEqual([500, 600]);
+  read(1, 0, 0);
+  expect([clock.wallMs() - TRUE_MS, clock.readingErrorMs]).toEqual([0, 1]);
+  machine.errorMs = 0;
+  expect(clock.readingErrorMs).toBe(0);
+});
+
 test('a jump of the own clock never shows, even while the other nodes are unreachable', () => {
   const { machine, read, view } = node();
   read(0, 0);
