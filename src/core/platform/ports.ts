@@ -33,7 +33,7 @@ export interface TimeAgreement {
   readonly isGuessed: boolean;
   /** The amount by which `wallMs` may be ahead of the true time while it is not agreed. Never negative. */
   readonly unconfirmedMs: number;
-  /** The most by which `wallMs` can be off because it was read over the network. It is 0 if the own clock is right. */
+  /** The error of `wallMs - unconfirmedMs` if that time was read over the network, and 0 if it is this machine's. */
   readonly readingErrorMs?: number;
   /** How far this machine's own clock is ahead (positive) or behind, or 0 if it agrees with the cluster. */
   readonly skewMs: number;

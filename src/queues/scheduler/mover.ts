@@ -13,13 +13,8 @@ import { asError } from '../../core/platform/as-error.ts';
 import { assert } from '../../core/platform/assert.ts';
 import { discardAfter, isIsolated, outsideIsolation } from '../../core/platform/isolation.ts';
 import type { Timer } from '../../core/platform/ports.ts';
-import {
-  isTimeAgreed,
-  isTimeGuessed,
-  readingErrorMsOf,
-  unconfirmedMsOf,
-} from '../../core/platform/time/agreed-time.ts';
-import { jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { isTimeAgreed, isTimeGuessed, unconfirmedMsOf } from '../../core/platform/time/agreed-time.ts';
+import { earliestJobTimeMs } from '../../core/platform/time/job-time.ts';
 import { ERROR_CODE, errorFor } from '../../core/protocol/errors/errors.ts';
 import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { targetOf, whyForbidden } from './admission.ts';
@@ -135,10 +130,8 @@ export class Mover {
     return nextDueMs === IMMEDIATE ? stalledMs : Math.max(stalledMs, this.#nowMs - nextDueMs);
   }
 
-  /** The earliest time that may be true, because a job must not be moved before it is due. */
   get #nowMs(): number {
-    const { clock } = this.#host;
-    return jobTimeMs(clock) - Math.ceil(readingErrorMsOf(clock));
+    return earliestJobTimeMs(this.#host.clock);
   }
 
   get #hasWork(): boolean {

@@ -24,9 +24,5 @@ export const isTimeGuessed = (clock: Pick<Clock, 'agreement'>): boolean =>
 export const unconfirmedMsOf = (clock: Pick<Clock, 'agreement'>): number =>
   clock.agreement?.unconfirmedMs ?? 0;
 
-/** Returns the most by which `wallMs` can be off on a node that reads the time from others, because its own is wrong. */
-export const readingErrorMsOf = (clock: Pick<Clock, 'agreement'>): number =>
-  clock.agreement?.readingErrorMs ?? 0;
-
 /** The reason of a retriable error for a request that has to wait for the time. */
 export const TIME_NOT_AGREED = 'the nodes have not agreed on the time; retry later, and check their clocks';

@@ -15,6 +15,10 @@ export function jobTimeMs(clock: Clock): number {
   return clock.wallMs() - unconfirmedMsOf(clock) + (clock.timeAdvance?.totalMs ?? 0);
 }
 
+/** Returns the job time that has passed even if this node has read the time inexactly from other nodes. */
+export const earliestJobTimeMs = (clock: Clock): number =>
+  jobTimeMs(clock) - Math.ceil(clock.agreement?.readingErrorMs ?? 0);
+
 /** Returns false while a delay could count from either of two times. It would end early, or a whole jump late. */
 export const mayStartDelay = (clock: Clock): boolean => !isTimeGuessed(clock) && unconfirmedMsOf(clock) === 0;
 

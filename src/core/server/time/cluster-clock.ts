@@ -104,7 +104,8 @@ export class ClusterClock implements Clock, TimeAgreement {
   }
 
   get readingErrorMs(): number {
-    return this.skewMs === 0 ? 0 : this.#errorMs;
+    const isOwnClock = beyondTolerance(this.skewMs + this.unconfirmedMs) === 0;
+    return isOwnClock ? 0 : this.#errorMs;
   }
 
   get unconfirmedMs(): number {

@@ -53,6 +53,15 @@ test('a node with a wrong clock keeps the error of the readings that set its tim
   expect(clock.readingErrorMs).toBe(0);
 });
 
+test('of two clocks that disagree, only the later one makes jobs follow a reading', () => {
+  const errorOf = (ownMs: number, otherMs: number) => {
+    const { clock } = node({ errorMs: ownMs });
+    clock.update({ size: 3, includesSelf: true, offsetsMs: [TRUE_MS + otherMs], errorMs: 600 });
+    return clock.readingErrorMs;
+  };
+  expect([errorOf(DAY_MS, 0), errorOf(0, DAY_MS)]).toEqual([600, 0]);
+});
+
 test('a jump of the own clock never shows, even while the other nodes are unreachable', () => {
   const { machine, read, view } = node();
   read(0, 0);
