@@ -1,14 +1,16 @@
 """Keeps 100 keyed records of 200 bytes in flight through librdkafka, like 100 callers that each await a send.
 
-Usage: callers.py BOOTSTRAP TOPIC SECONDS. Prints "warm" after two seconds, and then the number of records in SECONDS more.
+Usage: callers.py BOOTSTRAP TOPIC SECONDS SETTINGS, where SETTINGS is a JSON object of producer properties.
+Prints "warm" after two seconds, and then the number of records in SECONDS more.
 """
+import json
 import sys
 import time
 
 from confluent_kafka import KafkaException, Producer
 
-bootstrap, topic, seconds = sys.argv[1:]
-producer = Producer({"bootstrap.servers": bootstrap, "linger.ms": 1, "acks": "all"})
+bootstrap, topic, seconds, settings = sys.argv[1:]
+producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", **json.loads(settings)})
 value = b"x" * 200
 sent = 0
 
