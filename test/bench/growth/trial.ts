@@ -10,6 +10,8 @@ import { forEachConcurrently } from '../../../src/core/platform/worker-pool.ts';
 export const VALUE = 'x'.repeat(200);
 /** Longer than the interval of `probe.mjs`. */
 const SETTLE_MS = 150;
+/** Two of the node's checkpoint intervals. */
+const CHECKPOINT_WAIT_MS = 1_000;
 const POLL_MS = 100;
 const BATCH_SIZE = 500;
 const CONCURRENCY = 20;
@@ -96,6 +98,8 @@ export class Trial {
 
   /** Kills the node, and measures its start until `firstUse` has succeeded. */
   async measureRestart(growth: Growth, firstUse: () => Promise<unknown>): Promise<void> {
+    // A start also scans what was written since the last checkpoint, which depends on the rate and not on the size.
+    await sleep(CHECKPOINT_WAIT_MS);
     await this.cluster.node(1).end('kill');
     await this.measure('start after a kill', growth, () => this.cluster.start(1).then(firstUse));
   }
