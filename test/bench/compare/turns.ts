@@ -24,12 +24,9 @@ export async function takeTurns(
   const results = trials.map(({ rows }) =>
     rows.map((row) => ({ row, rounds: new Map(contenders.map((each) => [each, [] as number[]])) })),
   );
-  const startedMs = performance.now();
-  for (let round = 1; round <= rounds; round++) {
-    const minutes = (performance.now() - startedMs) / 60_000;
-    if (round > 1 && (minutes * round) / (round - 1) > minutesMax) break;
+  const runRound = async (round: number, once: boolean): Promise<void> => {
     for (const [index, trial] of trials.entries()) {
-      if (trial.once && round > 1) continue;
+      if (Boolean(trial.once) !== once) continue;
       for (const contender of round % 2 === 1 ? contenders : contenders.toReversed()) {
         await untilQuiet(quietMsMax);
         // A failed measurement is skipped, so that the other results are not lost.
@@ -45,6 +42,14 @@ export async function takeTurns(
         say(`round ${round}  ${contender.name.padEnd(20)} ${said.join(', ')}`);
       }
     }
+  };
+  const startedMs = performance.now();
+  for (let round = 1; round <= rounds; round++) {
+    const minutes = (performance.now() - startedMs) / 60_000;
+    if (round > 1 && (minutes * round) / (round - 1) > minutesMax) break;
+    await runRound(round, false);
   }
+  // These trials restart nodes, so they come last. A restarted Kafka broker is slow until it has warmed up again.
+  await runRound(1, true);
   return results.flat();
 }
