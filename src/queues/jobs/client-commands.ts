@@ -241,9 +241,8 @@ export class ClientCommands {
   }
 
   #dueAt(dueAt: number, delayMs: number): number | undefined {
-    const { nowMs } = this.#machine;
-    const atMs = dueAt || nowMs + delayMs;
-    return atMs > nowMs ? atMs : undefined;
+    const atMs = dueAt || this.#machine.dueAfter(delayMs);
+    return atMs > this.#machine.nowMs ? atMs : undefined;
   }
 }
 

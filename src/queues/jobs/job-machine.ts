@@ -41,6 +41,8 @@ export interface JobRules extends CascadeRules {
   hasRecords(): boolean;
   /** The job time. */
   nowMs(): number;
+  /** What a delay that starts now must add, because the job time may be behind. */
+  delayMarginMs(): number;
   monotonicMs(): number;
   /** Returns a number in [0, 1) for the jitter of a backoff. */
   random(): number;
@@ -84,6 +86,11 @@ export class JobMachine {
     const nowMs = this.#rules.monotonicMs();
     for (let job = this.line.next(nowMs); job; job = this.line.next(nowMs)) this.#issue(job);
     return result;
+  }
+
+  /** Returns the end of a delay that starts in the current step. */
+  dueAfter(delayMs: number): number {
+    return this.nowMs + (delayMs > 0 ? delayMs + this.#rules.delayMarginMs() : 0);
   }
 
   /** Returns and clears the effects of the steps so far. */
@@ -231,7 +238,7 @@ export class JobMachine {
   resume(parent: TrackedJob): void {
     if (parent.isOpen || this.pendingOf(parent) > 0) return;
     const { delayAfterChildrenMs } = parent.options;
-    if (delayAfterChildrenMs) parent.dueAt = Math.max(parent.dueAt ?? 0, this.nowMs + delayAfterChildrenMs);
+    if (delayAfterChildrenMs) parent.dueAt = Math.max(parent.dueAt ?? 0, this.dueAfter(delayAfterChildrenMs));
     this.enqueue(parent);
   }
 

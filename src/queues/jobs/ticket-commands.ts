@@ -104,7 +104,7 @@ export class TicketCommands {
         return this.#fail(job, command);
       case JOB_COMMAND.postpone:
         job.attempts--;
-        machine.requeue(job, 'delayed', machine.nowMs + command.delayMs);
+        machine.requeue(job, 'delayed', machine.dueAfter(command.delayMs));
         return APPLIED;
       case JOB_COMMAND.release:
         machine.requeue(job, 'waiting');
@@ -239,7 +239,7 @@ export class TicketCommands {
     const baseMs = type === 'fixed' || delayMs === 0 ? delayMs : backoffMs(job.attempts, delayMs, maxDelayMs);
     const number = Math.min(POSTPONE_MS_MAX, Math.ceil(baseMs * (1 + jitter * this.#rules.random())));
     job.earlierAttempts++;
-    this.#machine.requeue(job, 'retrying', this.#machine.nowMs + number);
+    this.#machine.requeue(job, 'retrying', this.#machine.dueAfter(number));
     return { ...APPLIED, number };
   }
 

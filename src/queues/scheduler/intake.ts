@@ -3,7 +3,7 @@
 import { asError } from '../../core/platform/as-error.ts';
 import { outsideIsolation } from '../../core/platform/isolation.ts';
 import { TIME_NOT_AGREED } from '../../core/platform/time/agreed-time.ts';
-import { jobTimeMs, mayStartDelay } from '../../core/platform/time/job-time.ts';
+import { delayMarginMs, jobTimeMs, mayStartDelay } from '../../core/platform/time/job-time.ts';
 import { type CompressionId, hasCompressor, loadCompressor } from '../../core/protocol/codecs/compression.ts';
 import type { Decompressor } from '../../core/protocol/codecs/decompression.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../core/protocol/errors/errors.ts';
@@ -131,7 +131,7 @@ export class Intake {
       const { rule, everyMs } = record;
       const tick = rule
         ? await this.#firstTick(rule, ticks)
-        : everyMs && Math.floor(jobTimeMs(clock)) + everyMs;
+        : everyMs && Math.floor(jobTimeMs(clock)) + delayMarginMs(clock) + everyMs;
       candidates.push({ record, id: this.#log.index.digest(record.key), tick });
     }
     const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
@@ -161,6 +161,8 @@ export class Intake {
     const { index, topic, endOffset } = this.#log;
     const { candidates, transaction, body } = parsed;
     const nowMs = Math.floor(jobTimeMs(this.#host.clock));
+    // Delays and deduplication windows count from the timestamp.
+    const appendTimeMs = nowMs + delayMarginMs(this.#host.clock);
     const { checkAdd } = this.#host;
     const context = {
       index,
@@ -178,11 +180,11 @@ export class Intake {
     const produced = outsideIsolation(this.#host.crash, () =>
       rejection || substitutes.size === 0
         ? batch.append(batch.bytes, {
-            appendTimeMs: nowMs,
+            appendTimeMs,
             decompressor: () => body,
             ...(rejection && { rejection }),
           })
-        : batch.append(rebuilt(parsed, substitutes, nowMs), { appendTimeMs: nowMs, decompressor: undefined }),
+        : batch.append(rebuilt(parsed, substitutes, appendTimeMs), { appendTimeMs, decompressor: undefined }),
     );
     const isWritten = this.#log.endOffset > endOffset;
     if (isWritten || rejection) this.#report(skipped);

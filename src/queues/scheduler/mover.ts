@@ -14,7 +14,7 @@ import { assert } from '../../core/platform/assert.ts';
 import { discardAfter, isIsolated, outsideIsolation } from '../../core/platform/isolation.ts';
 import type { Timer } from '../../core/platform/ports.ts';
 import { isTimeAgreed, isTimeGuessed, unconfirmedMsOf } from '../../core/platform/time/agreed-time.ts';
-import { earliestJobTimeMs } from '../../core/platform/time/job-time.ts';
+import { jobTimeMs } from '../../core/platform/time/job-time.ts';
 import { ERROR_CODE, errorFor } from '../../core/protocol/errors/errors.ts';
 import { sizeAsBatch } from '../../core/protocol/records/record-batch-builder.ts';
 import { targetOf, whyForbidden } from './admission.ts';
@@ -131,7 +131,7 @@ export class Mover {
   }
 
   get #nowMs(): number {
-    return earliestJobTimeMs(this.#host.clock);
+    return jobTimeMs(this.#host.clock);
   }
 
   get #hasWork(): boolean {

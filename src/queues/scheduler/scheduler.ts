@@ -11,7 +11,7 @@ import { isolate } from '../../core/platform/isolation.ts';
 import { boundedLogger } from '../../core/platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../core/platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../core/platform/ports.ts';
-import { earliestJobTimeMs, jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { jobTimeMs } from '../../core/platform/time/job-time.ts';
 import { readUtf8 } from '../../core/protocol/bytes/utf8.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { Partition } from '../../core/storage/replication/partition.ts';
@@ -209,7 +209,7 @@ export class Scheduler {
     const promoted = await log.atEnd(() => {
       for (const { id } of pending())
         isolate(this.#host.isolationOf(topicId), () =>
-          index.promote(id, Math.floor(earliestJobTimeMs(this.#host.clock))),
+          index.promote(id, Math.floor(jobTimeMs(this.#host.clock))),
         );
       return pending().length > 0;
     });

@@ -27,7 +27,7 @@ export function stateOf(
 export function listRanges(
   { log, rules, ranges }: Backlog,
   request: Pick<ListShareRecordsRequest, 'fromOffset' | 'state' | 'rangesMax'>,
-  now: Now,
+  now: Pick<Now, 'monotonicMs' | 'jobTimeMs'>,
 ): ListedShareRange[] {
   const fromOffset = Math.max(request.fromOffset, log.logStartOffset);
   const rangesMax = Math.min(request.rangesMax, SHARE_RANGES_PER_REQUEST_MAX);

@@ -7,7 +7,7 @@ import type { MetadataImage } from '../../core/cluster/metadata/image.ts';
 import { isFrozen } from '../../core/cluster/metadata/sections/freezes.ts';
 import { discardAfter, type Isolation, isolateQuietly } from '../../core/platform/isolation.ts';
 import type { Timer } from '../../core/platform/ports.ts';
-import { jobTimeMs } from '../../core/platform/time/job-time.ts';
+import { delayMarginMs, jobTimeMs } from '../../core/platform/time/job-time.ts';
 import { KafkaError } from '../../core/protocol/errors/errors.ts';
 import type { Partition } from '../../core/storage/replication/partition.ts';
 import type { ReplicaLog } from '../../core/storage/replication/types.ts';
@@ -288,7 +288,11 @@ export class SharePartition implements MoveSource, PartitionContext {
   /** Returns the time on both clocks that the window uses. */
   now(): Now {
     const { clock } = this.#host;
-    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) };
+    return {
+      monotonicMs: clock.monotonicMs(),
+      jobTimeMs: jobTimeMs(clock),
+      delayMarginMs: delayMarginMs(clock),
+    };
   }
 
   /** Drops the locks and fails the waiting requests. */

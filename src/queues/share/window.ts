@@ -50,6 +50,8 @@ import {
 export interface Now {
   readonly monotonicMs: number;
   readonly jobTimeMs: number;
+  /** What a backoff or postponement that starts now must add, because the job time may be behind. */
+  readonly delayMarginMs: number;
 }
 
 /** Something that happens to a record, as counted by the metrics. */
@@ -590,7 +592,7 @@ export class ShareWindow {
     range.deliveryCount--;
     range.suspicion = 0;
     range.wasLost = false;
-    range.retryAtMs = Math.ceil(now.jobTimeMs + delayMs);
+    range.retryAtMs = Math.ceil(now.jobTimeMs + now.delayMarginMs + delayMs);
     range.isPostponed = true;
     this.ranges.transition(range, 'available');
     // A tracked job with its own backoff is postponed after a failed attempt.
@@ -663,7 +665,8 @@ export class ShareWindow {
   #retryTime(range: Range, now: Now): number {
     const { delayMs, jitter } = this.#config.backoff;
     if (delayMs === 0) return 0;
-    return Math.ceil(now.jobTimeMs + this.#backoffMs(range) * (1 + jitter * this.#options.random()));
+    const waitMs = this.#backoffMs(range) * (1 + jitter * this.#options.random());
+    return Math.ceil(now.jobTimeMs + now.delayMarginMs + waitMs);
   }
 
   #backoffMs({ deliveryCount }: Range): number {

@@ -168,6 +168,7 @@ export class TableWorld {
       hasCascades: () => this.hasRecords,
       hasRecords: () => this.hasRecords,
       nowMs: () => this.nowMs,
+      delayMarginMs: () => 0,
       monotonicMs: () => this.nowMs,
       random: () => 0,
       configOf: () => ({

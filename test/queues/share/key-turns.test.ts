@@ -25,7 +25,7 @@ const MARKER = -9;
 const times = <T>(length: number, of: (i: number) => T) => Array.from({ length }, (_, i) => of(i));
 const offsetsOf = (range: OffsetRange) => times(sizeOf(range), (i) => range.firstOffset + i);
 const only = (offset: number) => ({ firstOffset: offset, lastOffset: offset });
-const now = { monotonicMs: 0, jobTimeMs: 1 };
+const now = { monotonicMs: 0, jobTimeMs: 1, delayMarginMs: 0 };
 const config = parseShareConfig(
   new Map([
     ['share.retry.backoff.ms', '0'],

@@ -36,7 +36,7 @@ function partition(keys: readonly number[], configs: Record<string, string> = {}
     take: (first, last) => Math.min(last, batchEnd(first)),
   };
   const stored = { startOffset: 0, ranges: [] as ShareRange[], pending: [] };
-  const now = { monotonicMs: 0, jobTimeMs: 1 };
+  const now = { monotonicMs: 0, jobTimeMs: 1, delayMarginMs: 0 };
   let draws = 0;
   const load = () =>
     new ShareWindow(stored, config, { random: () => (draws++ % 10) / 10, onEvent: () => {} });
@@ -102,7 +102,7 @@ test('a record that fails while the clock is a day ahead is retried soon after t
   const holder = member();
   p.fetch(holder);
   const release = { firstOffset: 0, lastOffset: 0, type: ACKNOWLEDGE_TYPE.release, error: null };
-  p.window.acknowledge(holder, release, { monotonicMs: 0, jobTimeMs: 86_400_000 });
+  p.window.acknowledge(holder, release, { monotonicMs: 0, jobTimeMs: 86_400_000, delayMarginMs: 0 });
   p.flush();
   for (const ms of [1, 12_000]) p.pass(ms);
   expect(p.fetch(holder)).toEqual([0]);
@@ -119,7 +119,7 @@ test('a postponed record spends no attempt, outlasts the longest backoff and a f
     error: null,
     delayMs: 60_000,
   };
-  p.window.acknowledge(holder, postponed, { monotonicMs: 0, jobTimeMs: 1 });
+  p.window.acknowledge(holder, postponed, { monotonicMs: 0, jobTimeMs: 1, delayMarginMs: 0 });
   p.flush();
   p.failOver();
   for (const ms of [1, 59_998]) p.pass(ms);
@@ -145,7 +145,7 @@ test('backlogs that alternate with each other and with markers neither block oth
 test('a lock is reclaimed only while the attempt has no outcome and no other holder', () => {
   const p = partition(unkeyed(4));
   const [former, other] = [member(), member()];
-  const now = { monotonicMs: 0, jobTimeMs: 1 };
+  const now = { monotonicMs: 0, jobTimeMs: 1, delayMarginMs: 0 };
   p.fetch(former);
   p.report(former, 'release', 1, 1);
   p.report(former, 'accept', 2, 2);

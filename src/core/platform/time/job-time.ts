@@ -12,12 +12,18 @@ import { isTimeGuessed, unconfirmedMsOf } from './agreed-time.ts';
  * that may be true, because a delivered job cannot be taken back.
  */
 export function jobTimeMs(clock: Clock): number {
-  return clock.wallMs() - unconfirmedMsOf(clock) + (clock.timeAdvance?.totalMs ?? 0);
+  return (
+    clock.wallMs() - unconfirmedMsOf(clock) - readingErrorMsOf(clock) + (clock.timeAdvance?.totalMs ?? 0)
+  );
 }
 
-/** Returns the job time that has passed even if this node has read the time inexactly from other nodes. */
-export const earliestJobTimeMs = (clock: Clock): number =>
-  jobTimeMs(clock) - Math.ceil(clock.agreement?.readingErrorMs ?? 0);
+/**
+ * Returns how far the job time may be behind on a node that reads the time from other nodes. A delay is that much longer,
+ * because the node that ends it may know the time exactly.
+ */
+export const delayMarginMs = (clock: Clock): number => 2 * readingErrorMsOf(clock);
+
+const readingErrorMsOf = (clock: Clock): number => Math.ceil(clock.agreement?.readingErrorMs ?? 0);
 
 /** Returns false while a delay could count from either of two times. It would end early, or a whole jump late. */
 export const mayStartDelay = (clock: Clock): boolean => !isTimeGuessed(clock) && unconfirmedMsOf(clock) === 0;

@@ -172,7 +172,8 @@ export function deduplicationOf(
 function deduplicate(store: ClaimStore, id: string, given: NewJob, rule: Deduplication): string | undefined {
   const { deduplications, events } = store;
   const entry = deduplicationOf(store, rule.id);
-  const untilMs = rule.ms && !rule.keepsLast ? store.rules.nowMs() + rule.ms : undefined;
+  const untilMs =
+    rule.ms && !rule.keepsLast ? store.rules.nowMs() + store.rules.delayMarginMs() + rule.ms : undefined;
   const holder = entry && store.get(entry.jobId);
   const announce = (jobId: string, other: string) =>
     events.add(['deduplicated', jobId, 'deduplicationId', rule.id, 'deduplicatedJobId', other]);

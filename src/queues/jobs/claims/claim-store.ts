@@ -73,6 +73,8 @@ export interface ClaimRules extends CascadeRules {
   readonly topicId: string;
   /** The job time of the owner. */
   nowMs(): number;
+  /** What a delay that starts now must add, because the job time may be behind. */
+  delayMarginMs(): number;
   monotonicMs(): number;
   /** The time by which a test cluster has advanced the job time. Callers do not know of it. */
   advanceMs(): number;

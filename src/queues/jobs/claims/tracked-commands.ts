@@ -140,7 +140,8 @@ function change(store: ClaimStore, job: ClaimableJob, command: JobCommand): JobR
     if (isTimed && state === 'waiting-children') {
       job.delayMs = Math.max(0, waitMs);
       store.save(job);
-    } else if (isTimed && waitMs > 0) delay(store, job, waitMs);
+    } else if (isTimed && waitMs > 0)
+      delay(store, job, waitMs, store.callMs + (dueAt ? 0 : store.rules.delayMarginMs()));
     else if (isTimed && state === 'delayed') promote(store, job);
   } else return IGNORED;
   return APPLIED;

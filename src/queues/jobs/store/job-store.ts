@@ -1,7 +1,7 @@
 /** All that one status topic holds, in one set of trees: the jobs of both kinds, and the commands of transactions. */
 
 import type { TopicImage } from '../../../core/cluster/metadata/image.ts';
-import { jobTimeMs } from '../../../core/platform/time/job-time.ts';
+import { delayMarginMs, jobTimeMs } from '../../../core/platform/time/job-time.ts';
 import { readUtf8 } from '../../../core/protocol/bytes/utf8.ts';
 import { ERROR_CODE, KafkaError } from '../../../core/protocol/errors/errors.ts';
 import { FEATURE_LEVEL } from '../../../core/protocol/feature-levels.ts';
@@ -73,6 +73,7 @@ export class JobStore {
       incarnation: topic.id.slice(0, 8),
       hasRecords: () => image().featureLevel >= FEATURE_LEVEL.jobRecords,
       nowMs,
+      delayMarginMs: () => delayMarginMs(clock),
       monotonicMs,
       random: () => host.random.float(),
       configOf: (name) => shareConfigOf(image(), name),
@@ -86,6 +87,7 @@ export class JobStore {
       queue,
       topicId: topic.id,
       nowMs,
+      delayMarginMs: () => delayMarginMs(clock),
       monotonicMs,
       advanceMs: () => clock.timeAdvance?.totalMs ?? 0,
       config: () => configuredShareOf(image(), queue),

@@ -114,7 +114,7 @@ export class Acknowledger {
       const { type, postponedKey = -1, delayMs = 0 } = each;
       const mayPostpone = type === ACKNOWLEDGE_TYPE.postpone || isRenewal(each);
       if (mayPostpone && postponedKey >= 0 && overlapping(notHeld, each).length === 0)
-        this.#partition.fair?.postpone(postponedKey, now.jobTimeMs + delayMs);
+        this.#partition.fair?.postpone(postponedKey, now.jobTimeMs + now.delayMarginMs + delayMs);
     }
   }
 

@@ -47,6 +47,7 @@ export class ClaimWorld {
       nowMs: () => this.time.nowMs,
       monotonicMs: () => this.time.nowMs,
       advanceMs: () => 0,
+      delayMarginMs: () => 0,
       config: () => ({ isPaused: this.isPaused, concurrencyLimit: 0, rateLimit: undefined }),
       maxMessageBytes: () => 2 ** 20,
       checkRoom: () => (this.isFull ? new KafkaError('POLICY_VIOLATION') : undefined),
