@@ -214,7 +214,7 @@ export class TicketCommands {
     if (type === JOB_COMMAND.suspend || (job.state === 'failed' && job.offset !== offset)) return SPENT;
     const hasOwnBackoff = type === JOB_COMMAND.retry && job.earlierAttempts > 0;
     return hasOwnBackoff
-      ? { ...APPLIED, number: Math.max(0, (job.dueAt ?? 0) - this.#machine.nowMs) }
+      ? { ...APPLIED, number: Math.min(POSTPONE_MS_MAX, Math.max(0, (job.dueAt ?? 0) - this.#machine.nowMs)) }
       : APPLIED;
   }
 

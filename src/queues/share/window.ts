@@ -54,6 +54,10 @@ export interface Now {
   readonly delayMarginMs: number;
 }
 
+/** Returns the job time at which a delay ends if it starts now. */
+export const dueAfter = ({ jobTimeMs, delayMarginMs }: Now, delayMs: number): number =>
+  jobTimeMs + (delayMs > 0 ? delayMs + delayMarginMs : 0);
+
 /** Something that happens to a record, as counted by the metrics. */
 export type RecordEvent =
   | 'delivered'
@@ -592,7 +596,7 @@ export class ShareWindow {
     range.deliveryCount--;
     range.suspicion = 0;
     range.wasLost = false;
-    range.retryAtMs = Math.ceil(now.jobTimeMs + now.delayMarginMs + delayMs);
+    range.retryAtMs = Math.ceil(dueAfter(now, delayMs));
     range.isPostponed = true;
     this.ranges.transition(range, 'available');
     // A tracked job with its own backoff is postponed after a failed attempt.
@@ -666,7 +670,7 @@ export class ShareWindow {
     const { delayMs, jitter } = this.#config.backoff;
     if (delayMs === 0) return 0;
     const waitMs = this.#backoffMs(range) * (1 + jitter * this.#options.random());
-    return Math.ceil(now.jobTimeMs + now.delayMarginMs + waitMs);
+    return Math.ceil(dueAfter(now, waitMs));
   }
 
   #backoffMs({ deliveryCount }: Range): number {

@@ -86,3 +86,10 @@ test.each([
   await until(() => starts.length === 2);
   expect(starts[1] - startMs).toBeLessThan(ERROR_MS);
 });
+
+test('a postponement of 0 does not wait', async () => {
+  const { queue, run, until, starts } = await scene((_, { postpone }) => starts.length === 1 && postpone(0));
+  await run(queue.add('job'));
+  await until(() => starts.length === 2);
+  expect(starts[1] - starts[0]).toBeLessThan(ERROR_MS);
+});

@@ -336,3 +336,16 @@ test(
     );
   }),
 );
+
+test(
+  'a drain removes a job without a delay from the delay topic, although the clock of the client is behind',
+  simulated(async ({ world, client, queue, stats }) => {
+    // The target does not exist, so the job stays in the delay topic.
+    const headers = { [H.ms]: '0', [H.target]: 'jobs.high' };
+    await client.producer().send({ topic: DELAYED, key: 'due', value: 'due', headers });
+    await queue.add('later', { delayMs: HOUR });
+    world.node('client').wallOffsetMs -= 60_000;
+    expect(await queue.drain()).toEqual({ count: 1 });
+    expect(stats()).toMatchObject({ delayed: 1, blocked: 0 });
+  }),
+);

@@ -128,7 +128,9 @@ export async function drainQueue(
   try {
     // The delay topic comes first, because its jobs move to the queue. Those that are due count as waiting.
     const nowMs = calls.cluster.runtime.clock.wallMs();
-    const isKept = (entry: DelayEntry) => !options.delayed && entry.dueMs > nowMs;
+    // A job without a delay is due at its timestamp, which may be ahead of this clock.
+    const isKept = ({ dueMs, timestamp }: DelayEntry) =>
+      !options.delayed && dueMs > nowMs && dueMs !== timestamp;
     const remove = async (wanted: 'jobs' | 'retries') => {
       const isEnd = (entry: DelayEntry) => wanted === 'jobs' && isKept(entry);
       for await (const entries of inBatches(delayEntries(calls, queue, wanted), isEnd))

@@ -32,7 +32,8 @@ const STALLS_MAX = 1;
 export function throttle(store: ClaimStore, ms: number): boolean {
   const wasRunning = throttledMs(store, 0) > 0;
   store.counters.starts = ms > 0 ? THROTTLED : 0;
-  store.counters.throttledUntilMs = store.rules.nowMs() + Math.ceil(ms);
+  store.counters.throttledUntilMs =
+    store.rules.nowMs() + (ms > 0 ? Math.ceil(ms) + store.rules.delayMarginMs() : Math.ceil(ms));
   store.saveCounters();
   return wasRunning;
 }

@@ -75,7 +75,7 @@ function onChild(store: ClaimStore, { id, child, change, text, onFailure }: Mess
 }
 
 function resume(store: ClaimStore, parent: ClaimableJob): void {
-  if (parent.delayMs > 0) delay(store, parent, parent.delayMs);
+  if (parent.delayMs > 0) delay(store, parent, parent.delayMs, store.callMs + store.rules.delayMarginMs());
   else enqueue(store, parent, 'waiting-children', parent.priority === 0);
 }
 

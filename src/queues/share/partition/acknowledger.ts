@@ -7,7 +7,7 @@ import type { TransactionProducer } from '../../scheduler/transactional-writer.t
 import type { Acknowledgement } from '../acknowledgements.ts';
 import { type Holder, sizeOf } from '../range-list.ts';
 import type { ShareSession } from '../sessions.ts';
-import { type NotHeld, type Now, STORE_LEASE_AFTER_MS } from '../window.ts';
+import { dueAfter, type NotHeld, type Now, STORE_LEASE_AFTER_MS } from '../window.ts';
 import { LINGER_RECORDS_MAX } from '../write-linger.ts';
 import type { PartitionContext, ShareHost } from './context.ts';
 import type { PartitionStore } from './store.ts';
@@ -114,7 +114,7 @@ export class Acknowledger {
       const { type, postponedKey = -1, delayMs = 0 } = each;
       const mayPostpone = type === ACKNOWLEDGE_TYPE.postpone || isRenewal(each);
       if (mayPostpone && postponedKey >= 0 && overlapping(notHeld, each).length === 0)
-        this.#partition.fair?.postpone(postponedKey, now.jobTimeMs + now.delayMarginMs + delayMs);
+        this.#partition.fair?.postpone(postponedKey, dueAfter(now, delayMs));
     }
   }
 
