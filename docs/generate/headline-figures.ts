@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { markdownTable } from './markdown.ts';
 
 const PAGE = 'docs/reference/figures.md';
+const COMPARISON = 'Comparison with Apache Kafka';
 
-/** The titles of the rows in "The main job" for the clients that run on Kafka. */
+/** The clients that run the main job on Kafka. */
 const KAFKA_CLIENTS = ["Confluent's client", '@platformatic/kafka', 'kafkajs'];
 const ONLY_ODRADEK_SYNCS = 'Odradek syncs, Kafka does not';
 const BOTH_SYNC = 'Both sync';
@@ -26,20 +27,20 @@ export function figureOf(page: string, heading: string, row: string, column: str
 }
 
 /** Compares Odradek's client on Odradek with the fastest Node.js client on Kafka. */
-function mainJob(page: string, column: string): Results {
-  // A cell has the median, followed by the range in parentheses.
-  const median = (client: string) => figureOf(page, 'The main job', client, column).replace(/ \(.*/, '');
-  const rate = (client: string) => Number(median(client).replaceAll(',', ''));
+function mainJob(page: string, callers: string): Results {
+  const cell = (client: string, column: string) =>
+    figureOf(page, COMPARISON, `main job, ${callers}, against ${client}`, column);
+  const rate = (client: string) => Number(cell(client, 'Apache Kafka').replaceAll(',', ''));
   const fastest = KAFKA_CLIENTS.reduce((best, client) => (rate(client) > rate(best) ? client : best));
   return [
-    `${median('Odradek')} records/s`,
-    `Kafka with ${fastest}: ${median(fastest)} records/s`,
+    `${cell(fastest, 'Odradek')} records/s`,
+    `Kafka with ${fastest}: ${cell(fastest, 'Apache Kafka')} records/s`,
     ONLY_ODRADEK_SYNCS,
   ];
 }
 
 function againstKafka(page: string, row: string): Results {
-  const cell = (column: string) => figureOf(page, 'Comparison with Apache Kafka', row, column);
+  const cell = (column: string) => figureOf(page, COMPARISON, row, column);
   const unit = cell('unit');
   return [`${cell('Odradek')} ${unit}`, `Kafka: ${cell('Apache Kafka')} ${unit}`, ONLY_ODRADEK_SYNCS];
 }
@@ -61,7 +62,7 @@ export function headlineFigures(): string {
     ['Load', 'Odradek', 'Peer', 'Sync to disk before the acknowledgement'],
     [
       ['Node.js: 100 callers produce while a group consumes', ...mainJob(page, '100 callers')],
-      ['Node.js: one caller produces while a group consumes', ...mainJob(page, 'One caller')],
+      ['Node.js: one caller produces while a group consumes', ...mainJob(page, 'one caller')],
       ['Bulk produce, 100-byte records', ...againstKafka(page, 'produce 100 B')],
       ['Bulk consume, 1 KiB records', ...againstKafka(page, 'kcat reads 1 KiB without pauses')],
       [
