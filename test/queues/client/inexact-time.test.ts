@@ -1,7 +1,7 @@
 /** A node with a wrong clock reads the time from other nodes. The error of a reading must not end a delay early. */
 
 import { expect, test } from 'vitest';
-import type { JobHandler } from '../../../src/client/index.ts';
+import type { JobHandler, Queue } from '../../../src/client/index.ts';
 import { simulatedQueue } from './simulated-queue.ts';
 
 const ERROR_MS = 900;
@@ -32,7 +32,7 @@ async function scene(handler: JobHandler = () => {}) {
   return { ...sim, starts, readAhead };
 }
 
-test.each([
+test.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['a delay', (queue) => queue.add('job', { delayMs: DELAY_MS })],
   ['the delay of a tracked job', (queue) => queue.add('job', { delayMs: DELAY_MS, jobId: 'a' })],
   ['the first interval of a schedule', (queue) => queue.schedule('each', 'job', { everyMs: DELAY_MS })],
