@@ -67,7 +67,7 @@ export const throttledMs = (store: ClaimStore, jobs: number): number =>
 export function countStart({ counters, rules }: ClaimStore, { intervalMs }: JobRateLimit): void {
   if (counters.throttledUntilMs <= rules.nowMs()) {
     counters.starts = 0;
-    counters.throttledUntilMs = rules.nowMs() + rules.delayMarginMs() + Math.floor(intervalMs);
+    counters.throttledUntilMs = rules.nowMs() + Math.floor(intervalMs);
   }
   counters.starts++;
 }
