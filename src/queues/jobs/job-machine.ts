@@ -13,6 +13,7 @@
 
 import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
 import { assert } from '../../core/platform/assert.ts';
+import { withMargin } from '../../core/platform/time/job-time.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import type { Trees } from '../trees/tree-store.ts';
 import { PriorityLine } from './priority-line.ts';
@@ -90,7 +91,7 @@ export class JobMachine {
 
   /** Returns the end of a delay that starts in the current step. */
   dueAfter(delayMs: number): number {
-    return this.nowMs + (delayMs > 0 ? delayMs + this.#rules.delayMarginMs() : 0);
+    return this.nowMs + withMargin(delayMs, this.#rules.delayMarginMs());
   }
 
   /** Returns and clears the effects of the steps so far. */

@@ -20,6 +20,7 @@
 
 import type { ShareGroupConfig } from '../../core/cluster/metadata/group-config.ts';
 import { assert } from '../../core/platform/assert.ts';
+import { withMargin } from '../../core/platform/time/job-time.ts';
 import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
 import {
   finishedRange,
@@ -56,7 +57,7 @@ export interface Now {
 
 /** Returns the job time at which a delay ends if it starts now. */
 export const dueAfter = ({ jobTimeMs, delayMarginMs }: Now, delayMs: number): number =>
-  jobTimeMs + (delayMs > 0 ? delayMs + delayMarginMs : 0);
+  jobTimeMs + withMargin(delayMs, delayMarginMs);
 
 /** Something that happens to a record, as counted by the metrics. */
 export type RecordEvent =

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { JobHandler, Queue } from '../../../src/client/index.ts';
+import { claimableQueue } from '../jobs/support.ts';
 import { simulatedQueue } from './simulated-queue.ts';
 
 const ERROR_MS = 900;
@@ -35,6 +36,11 @@ async function scene(handler: JobHandler = () => {}) {
 test.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['a delay', (queue) => queue.add('job', { delayMs: DELAY_MS })],
   ['the delay of a tracked job', (queue) => queue.add('job', { delayMs: DELAY_MS, jobId: 'a' })],
+  [
+    'the delay after the children of a flow',
+    (queue) =>
+      queue.addFlow({ value: 'job', delayAfterChildrenMs: DELAY_MS, children: [{ value: 'first' }] }),
+  ],
   ['the first interval of a schedule', (queue) => queue.schedule('each', 'job', { everyMs: DELAY_MS })],
 ])('%s lasts its whole time', async (_, add) => {
   const { world, queue, run, wait, until, starts, readAhead } = await scene();
@@ -62,6 +68,31 @@ test.each([
   readAhead();
   await until(() => starts.length === 2);
   expect(starts[1] - starts[0]).toBeGreaterThanOrEqual(DELAY_MS);
+});
+
+test('the new delay of a job that BullMQ has added lasts its whole time', async () => {
+  const sim = await scene();
+  const { world, queue, run, wait, until, starts, readAhead } = sim;
+  const addedAt = sim.cluster.member(1).machine.platform.clock.wallMs();
+  const job = { id: 'a', name: 'name', value: '1', addedAt, delayMs: 60_000 };
+  await run(claimableQueue(sim, 'jobs').session.change('add', { jobs: [job] }));
+  const updatedMs = world.nowMs;
+  expect(await run(queue.updateJob('a', { delayMs: DELAY_MS }))).toBe(true);
+  await wait(1_000);
+  readAhead();
+  await until(() => starts.length > 0);
+  expect(starts[0] - updatedMs).toBeGreaterThanOrEqual(DELAY_MS);
+});
+
+test('a deduplication window lasts its whole time', async () => {
+  const { queue, run, wait, starts, readAhead } = await scene();
+  const add = () => run(queue.add('job', { deduplication: { id: 'a', ms: DELAY_MS } }));
+  await add();
+  await wait(DELAY_MS - 200);
+  readAhead();
+  await add();
+  await wait(2 * DELAY_MS);
+  expect(starts).toHaveLength(1);
 });
 
 test('a tracked job that is due within the error still waits', async () => {

@@ -23,6 +23,10 @@ export function jobTimeMs(clock: Clock): number {
  */
 export const delayMarginMs = (clock: Clock): number => 2 * readingErrorMsOf(clock);
 
+/** Adds `delayMarginMs` to a delay. Something that has no delay cannot happen early, so it does not wait. */
+export const withMargin = (delayMs: number, marginMs: number): number =>
+  delayMs > 0 ? delayMs + marginMs : 0;
+
 const readingErrorMsOf = (clock: Clock): number => Math.ceil(clock.agreement?.readingErrorMs ?? 0);
 
 /** Returns false while a delay could count from either of two times. It would end early, or a whole jump late. */

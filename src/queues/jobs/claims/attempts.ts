@@ -1,5 +1,6 @@
 /** The attempts at claimable jobs: a worker claims a job with a lock, and only the holder of that lock ends the attempt. */
 
+import { withMargin } from '../../../core/platform/time/job-time.ts';
 import type { ChangeArgs, Claimed, ClaimRequest, JobChangeResults } from '../../protocol/job-calls.ts';
 import { endDeduplication } from './adding.ts';
 import { type ClaimStore, JobConflict } from './claim-store.ts';
@@ -33,7 +34,7 @@ export function throttle(store: ClaimStore, ms: number): boolean {
   const wasRunning = throttledMs(store, 0) > 0;
   store.counters.starts = ms > 0 ? THROTTLED : 0;
   store.counters.throttledUntilMs =
-    store.rules.nowMs() + (ms > 0 ? Math.ceil(ms) + store.rules.delayMarginMs() : Math.ceil(ms));
+    store.rules.nowMs() + withMargin(Math.ceil(ms), store.rules.delayMarginMs());
   store.saveCounters();
   return wasRunning;
 }

@@ -27,6 +27,7 @@ export class ClaimWorld {
   isPaused = false;
   isFull = false;
   hasCascades = true;
+  delayMarginMs = 0;
   /** Applies from the next `load` on. */
   sliceJobs = 250;
   table: ClaimTable;
@@ -47,7 +48,7 @@ export class ClaimWorld {
       nowMs: () => this.time.nowMs,
       monotonicMs: () => this.time.nowMs,
       advanceMs: () => 0,
-      delayMarginMs: () => 0,
+      delayMarginMs: () => this.delayMarginMs,
       config: () => ({ isPaused: this.isPaused, concurrencyLimit: 0, rateLimit: undefined }),
       maxMessageBytes: () => 2 ** 20,
       checkRoom: () => (this.isFull ? new KafkaError('POLICY_VIOLATION') : undefined),

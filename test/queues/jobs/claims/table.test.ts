@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { ClaimWorld, stateOf } from './claim-world.ts';
+import { describe, expect, test } from 'vitest';
+import { ClaimWorld, flowOf, stateOf } from './claim-world.ts';
 
 function withJob(): ClaimWorld {
   const world = new ClaimWorld('q');
@@ -75,4 +75,40 @@ test('the interval of a rate limit that a wrong clock has started counts from th
   expect(permit()).toEqual({ isGranted: false, throttledMs: 1_000 });
   world.time.nowMs += 1_000;
   expect(permit().isGranted).toBe(true);
+});
+
+describe('on an owner whose time may be behind by 300 ms', () => {
+  function inexactWorld() {
+    const world = new ClaimWorld('q');
+    world.delayMarginMs = 300;
+    return world;
+  }
+
+  test.each([
+    [1_000, 1_300],
+    [0, 0],
+  ])('a throttle of %i ms lasts %i ms', (ms, throttledMs) => {
+    const results = inexactWorld().run(['throttle', { ms }], ['permit', {}]);
+    expect(JSON.parse(results[1])).toMatchObject({ throttledMs });
+  });
+
+  test('a deduplication window is that much longer', () => {
+    const world = inexactWorld();
+    const job = { name: 'name', value: '1', addedAt: 0, deduplication: { id: 'same', ms: 1_000 } };
+    const addAfter = (ms: number) => {
+      world.time.nowMs += ms;
+      world.run(['add', { jobs: [job] }]);
+      return world.table.store.size;
+    };
+    expect([addAfter(0), addAfter(1_299), addAfter(2)]).toEqual([1, 1, 2]);
+  });
+
+  test('the delay of a parent is that much longer', () => {
+    const world = inexactWorld();
+    const [parent, child] = flowOf('q:parent', ['q:child']);
+    world.run(['add', { jobs: [{ ...parent, delayMs: 1_000 }, child] }]);
+    world.run(['claim', { lock: 'lock', lockMs: 100 }]);
+    world.run(['finish', { id: 'child', lock: 'lock', state: 'completed' }]);
+    expect(world.table.store.get('parent')?.dueAt).toBe(world.time.nowMs + 1_300);
+  });
 });
