@@ -126,4 +126,17 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
       title: 'unless its transaction is open on the partition or verified by the coordinator',
     },
   },
+  {
+    name: 'rejected completion of a transaction retried without a pause',
+    row: 'found by the simulator, which hung',
+    file: 'src/core/cluster/coordinator/transactions/coordinator.ts',
+    replace: 'if (this.#leadership.isCurrent(term)) this.#queueMarkers(term, transactionalId);',
+    by: 'this.#queueMarkers(term, transactionalId); this.#writeMarkers(term);',
+    scenario: 'scripted',
+    seedsMax: 1,
+    test: {
+      file: 'test/core/cluster/coordinator/transactions/rejected-completion.test.ts',
+      title: 'the coordinator pauses before it completes a transaction again',
+    },
+  },
 ];

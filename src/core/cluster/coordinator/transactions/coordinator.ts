@@ -349,15 +349,14 @@ export class TransactionCoordinator {
   async #append(term: Term, transactionalId: string, records: readonly MetadataRecord[]): Promise<void> {
     await term.log.append([transactionalId], records);
     this.#leadership.checkCurrent(term);
-    if (records.some((record) => record.type === 'Transaction' && record.marker !== null))
-      this.#queueMarkers(term, transactionalId);
+    if (!records.some((record) => record.type === 'Transaction' && record.marker !== null)) return;
+    this.#queueMarkers(term, transactionalId);
+    this.#writeMarkers(term);
   }
 
   #queueMarkers(term: Term, transactionalId: string): void {
     const transaction = term.log.image().transactions.get(transactionalId);
-    if (!transaction || !isPrepared(transaction)) return;
-    term.markers.add(transaction);
-    this.#writeMarkers(term);
+    if (transaction && isPrepared(transaction)) term.markers.add(transaction);
   }
 
   #writeMarkers(term: Term): void {
@@ -396,6 +395,8 @@ export class TransactionCoordinator {
       for (const resume of term.waiting.get(transactionalId) ?? []) resume();
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
+        // The next tick sends them. Both the rejection and the markers of this node's own partitions can settle
+        // without I/O, so an immediate retry would block the event loop for good.
         if (this.#leadership.isCurrent(term)) this.#queueMarkers(term, transactionalId);
       });
     }
