@@ -1,7 +1,7 @@
 /**
  * The simulator's command line. `make sim SEEDS=1000` runs one fault plan per seed, and `make sim SEED=7`
  * replays one. A plan that fails is kept, and `make sim KEPT=1` replays all kept plans. Exit codes: 0 passed,
- * 2 usage error, 3 node or harness crash, 4 safety, 5 liveness, 6 missing coverage.
+ * 2 usage error, 3 node or harness crash, 4 safety, 5 liveness or hang, 6 missing coverage.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { WORKLOADS } from '../workloads/core/index.ts';
 import { type Outcome, type RunSeed, runInJobs, serveSeeds } from './jobs.ts';
 import type { SimLogLine } from './timeline.ts';
 
-const EXIT_CODES = { crash: 3, safety: 4, liveness: 5, coverage: 6 } as const;
+const EXIT_CODES = { crash: 3, safety: 4, liveness: 5, hang: 5, coverage: 6 } as const;
 /** With at least this many random plans, every expected fault, workload and situation must have occurred. */
 const COVERING_RUNS = 200;
 const EXPECTED = [
@@ -225,7 +225,7 @@ async function runAll(): Promise<number> {
   const startedMs = performance.now();
   let reportedMs = startedMs;
   const flags = (['twice', 'kept'] as const).flatMap((flag) => (values[flag] ? `--${flag}` : []));
-  const worker = ['--worker', '--scenario', values.scenario, ...flags];
+  const worker = [process.argv[1], '--worker', '--scenario', values.scenario, ...flags];
   for await (const outcome of jobs === 1 ? runHere(plan) : runInJobs(seeds(), jobs, worker)) {
     runs += 1;
     if (!values.brief && performance.now() - reportedMs >= PROGRESS_MS) {
@@ -246,7 +246,8 @@ async function runAll(): Promise<number> {
     exitCode ||= EXIT_CODES[verdict];
     if (failures <= KEPT_PER_RUN_MAX) await keep(outcome.seed, message);
     if (kept) console.error(`a kept plan fails; it was kept for: ${kept[outcome.seed].reason}`);
-    if (values.all || kept) {
+    // Rerunning a plan that hangs would not produce a report.
+    if (values.all || kept || verdict === 'hang') {
       console.error(`${verdict}: ${message}\nreproduce it with: ${replayCommand(outcome.seed)}`);
       continue;
     }
