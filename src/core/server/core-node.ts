@@ -160,6 +160,8 @@ export class CoreNode {
     };
     const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
     const runs = await LogRuns.begin(disk, random, `${config.dataDir}/log`);
+    // The jobs use the parts of the node, so nothing may be awaited between their start and its construction.
+    logs.startHousekeeping();
     const node: CoreNode = new this(
       config,
       platform,

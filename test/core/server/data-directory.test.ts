@@ -49,3 +49,22 @@ test('a node started twice on a new directory has the identity stored there', as
     expect(JSON.parse(new TextDecoder().decode(bytes)).directoryId).toBe(node?.directoryId);
   }
 });
+
+test('retention waits for a node whose start is slow after the recovery of its logs', async () => {
+  const world = new SimWorld({ seed: 1 });
+  const machine = world.node('n1');
+  const limits = { retentionCheckMs: 1_000 };
+  const config = nodeConfig({ nodeId: 1, dataDir: 'data', voters: ['1@n1:7001'], limits });
+  const { logs } = await world.settle(OdradekNode.open(config, machine.platform));
+  await world.settle(logs.create(TOPIC, 0, DEFAULT_LOG_CONFIG));
+  await world.settle(logs.close());
+  machine.processCrash();
+  const platform = machine.restart();
+  world.onLogLine.push(({ message }) => {
+    if (message === 'Logs are open') machine.disk.latency.readMs = 2 * limits.retentionCheckMs;
+  });
+  const opening = OdradekNode.open(config, platform).then(() => 'open');
+  await world.run(10 * limits.retentionCheckMs);
+  expect(machine.crashes).toEqual([]);
+  expect(await world.settle(opening)).toBe('open');
+});

@@ -73,7 +73,7 @@ function policyOf({ image, settings, link, tiering, holds }: LogOwner, platform:
   };
 }
 
-/** Opens the logs of a node's partitions, and recovers them. */
+/** Opens the logs of a node's partitions, and recovers them. The caller starts their periodic jobs. */
 export function openLogs(
   config: NodeConfig,
   platform: Platform,
@@ -84,7 +84,7 @@ export function openLogs(
   const { slabs, startDisk, startCompactionThread } = platform;
   const { dataDir, limits } = config;
   const erasure = erasureOf(config);
-  return LogDirectory.open({
+  return LogDirectory.recover({
     erasure,
     policy: policyOf(owner, platform),
     disk: boundedDisk(timedDisk(platform, 'partitions', latency), PARTITION_DISK_CALLS_MAX),

@@ -172,8 +172,15 @@ export class LogDirectory {
   #isClosing = false;
   #cleanerTuning: CleanerTuning = {};
 
-  /** Opens the directory and recovers every log in it. */
+  /** Opens the directory, recovers every log in it, and starts the periodic jobs. */
   static async open(o: LogDirectoryOptions): Promise<LogDirectory> {
+    const directory = await LogDirectory.recover(o);
+    directory.startHousekeeping();
+    return directory;
+  }
+
+  /** Like `open`, for a caller that calls `startHousekeeping` once its whole `policy` works. */
+  static async recover(o: LogDirectoryOptions): Promise<LogDirectory> {
     const { disk, dir, logger } = o;
     await makeDirectory(disk, `${dir}/.trash`);
     const names = await disk.readDir(dir);
@@ -199,7 +206,6 @@ export class LogDirectory {
     await marks.opened().catch(unlessFull);
     await directory.#offsetsCheckpoint.run().catch(unlessFull);
     await directory.#trash.resume();
-    directory.#startHousekeeping();
     logger.info({ dir, logs: directory.#logs.size, cleanShutdown: directory.cleanShutdown }, 'Logs are open');
     return directory;
   }
@@ -675,7 +681,8 @@ export class LogDirectory {
     await pool.close();
   }
 
-  #startHousekeeping(): void {
+  /** Starts the periodic jobs, such as retention and compaction. */
+  startHousekeeping(): void {
     const { clock, erasure } = this.#options;
     const checkpointIntervalMs = Math.min(
       this.#limits.checkpointIntervalMs,
