@@ -1,5 +1,6 @@
 /** A former primary accepts nothing that belongs to the new one, and sends new clients there. */
 import { describe, expect, it } from 'vitest';
+import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { OdradekClient } from '../../src/client/index.ts';
 import { redirectOf } from '../../src/core/cluster/metadata/sections/freezes.ts';
 import { nodeDigests } from '../../src/core/platform/crypto/digests.ts';
@@ -90,6 +91,48 @@ describe('a cluster that has moved', () => {
       await back.force();
       expect(source.image().freezes.size).toBe(0);
     }),
+  );
+
+  it.each(['is cut off', 'has restarted'])(
+    'is not left again through a node that %s during the failback',
+    (how) =>
+      between(
+        async (scene) => {
+          const { world, source, target, sleep } = scene;
+          // It would follow the planned switch, and could not follow the forced one.
+          await source.client.close();
+          await switchOver(scene);
+          const back = linkOf(scene, target, source);
+          await back.reverse();
+          await back.run();
+          const outdated = source.cluster.member(3);
+          const hosts = source.cluster.nodes.map(({ machine }) => machine.name);
+          world.network.firewall.add(
+            ({ from, to }) =>
+              hosts.includes(from) && hosts.includes(to) && (from === hosts[2]) !== (to === hosts[2]),
+          );
+          await sleep(15_000);
+          await back.force();
+          if (how === 'has restarted') {
+            source.cluster.hold(outdated, 'process');
+            source.cluster.release(outdated);
+          }
+          await sleep(2_000);
+          expect(outdated.node && redirectOf(outdated.node.store.image)).toBeDefined();
+
+          const client = new ClientMachine(
+            world,
+            'application',
+            source.cluster.bootstrap.toReversed(),
+          ).client();
+          const value = new TextEncoder().encode('after');
+          await client.producer().send({ topic: 't', partition: 0, value });
+          expect(client.internalCluster().nodes.clusterId).toBe(
+            source.cluster.member(1).node?.raft.clusterId,
+          );
+        },
+        { sourceNodes: 3, source: { limits: { raftSnapshotEntries: 10 } } },
+      )(),
   );
 
   it(

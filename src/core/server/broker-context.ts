@@ -150,6 +150,7 @@ export function brokerContext(
     image: () => parts.storedAddresses.image,
     clusterId: () => node.raft.clusterId,
     brokerEpoch: () => parts.lifecycle.brokerEpoch,
+    isFenced: () => parts.lifecycle.fenced,
     describeQuorum: () => quorumResponse(node.raft.describe(), node.controller.featureLevels()),
   };
 }

@@ -85,6 +85,8 @@ export interface BrokerContext extends FeatureContext {
   clusterId(): string | undefined;
   /** The epoch of this broker's registration, or -1 before it has registered. */
   brokerEpoch(): number;
+  /** True until the controller has unfenced this broker, and again if it is fenced or has lost the controller. */
+  isFenced(): boolean;
   /** Describes the metadata quorum as this node sees it. The result is meaningful only on the quorum leader. */
   describeQuorum(): DescribeQuorumResponse;
 }

@@ -23,6 +23,7 @@ import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 import { isKafkajsMetadata } from './cluster-view.ts';
+import type { BrokerContext } from './context.ts';
 import { isApplication, isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
@@ -43,6 +44,20 @@ const LEADER_READS: ReadonlySet<number> = new Set(
 const CLOSE_DELAY_MS = 300;
 /** librdkafka asks for metadata 250 ms after NOT_LEADER_OR_FOLLOWER, and only on a connection that is open then. */
 const KAFKA_CLOSE_DELAY_MS = 2_000;
+
+const UNSURE = 'this node is fenced, and does not know whether its cluster has moved; use another node';
+
+/**
+ * Returns the cluster that a client's handshake announces as the successor. A node is fenced while it starts, and while
+ * it is cut off. It may then have missed a failback, and a client that it sent to the standby would stay there.
+ * @throws KafkaError BROKER_NOT_AVAILABLE
+ */
+export function successorIdFor({ image, isFenced }: BrokerContext, from: RequestContext): string | undefined {
+  const freeze = redirectOf(image());
+  if (!freeze || !isApplication(from) || from.caller.encoding === 'kafka') return undefined;
+  if (isFenced()) throw new KafkaError('BROKER_NOT_AVAILABLE', UNSURE);
+  return freeze.clusterId;
+}
 
 /** Wraps the handler of an API, including its authorization. */
 export function redirected(served: ServedApi, handler: ServedApi['handler']): ServedApi['handler'] {
@@ -89,7 +104,12 @@ export function redirected(served: ServedApi, handler: ServedApi['handler']): Se
   };
   return (context, request, from) => {
     const freeze = redirectOf(context.image());
-    if (freeze && isApplication(from)) return redirect(freeze, context, request, from);
+    if (freeze && isApplication(from)) {
+      if (!context.isFenced()) return redirect(freeze, context, request, from);
+      context.rejections.thrown(api.name, request, new KafkaError('BROKER_NOT_AVAILABLE', UNSURE), from);
+      from.caller.close(UNSURE);
+      return undefined;
+    }
     // A reversal takes the topics out of the freeze, and the groups are then those of a standby.
     if (freeze && freeze.topics.size > 0 && changesProgress && !isPeer(from))
       throw new KafkaError('POLICY_VIOLATION', `${movedReason(freeze)}; make the change there`);

@@ -1,4 +1,3 @@
-import { redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import type { RaftNode } from '../../cluster/raft/raft-node.ts';
 import { RAFT_APIS } from '../../cluster/raft/wire.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
@@ -12,7 +11,8 @@ import { authenticated, guarded } from '../apis/auth/access-control.ts';
 import type { ClientThrottle } from '../apis/client-quotas/throttle.ts';
 import type { BrokerContext } from '../apis/context.ts';
 import { FEATURES } from '../apis/features.ts';
-import { isApplication, isPeerId } from '../apis/request-context.ts';
+import { successorIdFor } from '../apis/redirects.ts';
+import { isPeerId } from '../apis/request-context.ts';
 import { brokerRoutes } from '../apis/routes.ts';
 import type { ServedApi } from '../apis/serves.ts';
 import { connectionLimitsIn } from '../config/broker-config.ts';
@@ -63,7 +63,7 @@ export function apiServer(
     limits,
     features: FEATURES,
     clusterId: () => context.clusterId(),
-    successorId: (from) => (isApplication(from) ? redirectOf(image())?.clusterId : undefined),
+    successorId: (from) => successorIdFor(context, from),
     connectionLimits: (address) => connectionLimitsIn(image(), nodeId, address),
     isPeer: isPeerId,
     isMember: (clientId) => {

@@ -330,6 +330,7 @@ export function resetWorld(): void {
     image: () => world.image,
     clusterId: () => CLUSTER,
     brokerEpoch: () => 101,
+    isFenced: () => false,
     describeQuorum: () => QUORUM,
   };
 }
