@@ -203,7 +203,8 @@ export class LogDirectory {
     // Record the machine's boot id before the first append. The next startup compares it to detect a reboot,
     // which loses the page cache and can explain invalid bytes at the end of a log. If the disk is too full
     // to record it, the next startup assumes a reboot.
-    await marks.opened().catch(unlessFull);
+    const hasOfflineLogs = [...directory.#logs.values()].some(({ failed }) => failed !== undefined);
+    await marks.opened(hasOfflineLogs).catch(unlessFull);
     await directory.#offsetsCheckpoint.run().catch(unlessFull);
     await directory.#trash.resume();
     logger.info({ dir, logs: directory.#logs.size, cleanShutdown: directory.cleanShutdown }, 'Logs are open');
@@ -432,7 +433,7 @@ export class LogDirectory {
       checkpoint: log.checkpoint(),
       isClean: false,
       pageCacheLost: isAtStartup && this.#marks.pageCacheLost,
-      mustRewrite: isAtStartup && this.#marks.isUnknown,
+      mustRewrite: isAtStartup && this.#marks.mustRewrite,
     });
     lines.end();
     this.#add(name, state);

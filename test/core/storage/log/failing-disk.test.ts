@@ -119,6 +119,32 @@ describe('a failing disk', () => {
     expect([last.failed, last.logEndOffset]).toEqual([undefined, 1]);
   });
 
+  test.each(['a kill', 'a clean shutdown'])(
+    'data is also rewritten if its log was unreadable at the next start, which ended with %s',
+    async (ending) => {
+      const node = new TestNode(1, {}, NO_JOURNAL);
+      node.node.disk.survival = { kept: 0, torn: 0 };
+      const log = await node.openLog();
+      for (const value of ['first', 'second']) {
+        log.appendAsLeader(batch([value]), 1, 0);
+        await node.sync(log);
+      }
+      node.node.disk.inject({ operation: 'sync', code: 'EIO', path: '.log' });
+      log.appendAsLeader(batch(['third']), 1, 0);
+      await node.world.runUntil(() => !node.node.running, 5000);
+
+      const mend = node.node.disk.rot(SEGMENT, 65);
+      node.node.restart();
+      const directory = await node.open();
+      expect(directory.get(TOPIC, 0)?.failed).toBeDefined();
+      if (ending === 'a clean shutdown') await node.settle(directory.close());
+      mend();
+
+      expect((await node.reopenLog('process')).syncedOffset).toBe(3);
+      expect(await node.readAll(await node.reopenLog('power'))).toHaveLength(3);
+    },
+  );
+
   test('data is also rewritten after an fsync fails during recovery', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed, {}, NO_JOURNAL);

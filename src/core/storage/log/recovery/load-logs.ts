@@ -43,10 +43,10 @@ export async function loadLogs(
     names.add(name);
   }
   await disk.syncDir(dir);
-  const { isClean, pageCacheLost, isUnknown: mustRewrite } = marks;
+  const { isClean, pageCacheLost, mustRewrite } = marks;
   const replay = await replayJournal(disk, dir, found.names, pageCacheLost);
   await reportLosses(context, dir, replay, marks);
-  await journal.recover(replay, mustRewrite);
+  await journal.recover(replay, marks.isUnknown);
   const corrupt = new Set(replay.files.flatMap(corruptLogsIn));
   const lines = new PartitionLogAggregator(logger);
   await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {

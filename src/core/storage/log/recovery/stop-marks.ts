@@ -80,19 +80,25 @@ export class ShutdownMarkers {
   }
 
   /**
-   * True if the last shutdown was unclean and the `.boot` file is missing. A disk failure deletes that file
-   * to signal that the page cache may hold data that never reached the disk.
+   * True if the `.boot` file is missing. A disk failure deletes that file to signal that the page cache may hold
+   * data that never reached the disk. A clean shutdown does not change that for a log that was offline.
    */
+  get mustRewrite(): boolean {
+    return this.#lastBootId === undefined;
+  }
+
+  /** True if the last shutdown was unclean and the `.boot` file is missing. */
   get isUnknown(): boolean {
-    return this.#lastBootId === undefined && !this.isClean;
+    return this.mustRewrite && !this.isClean;
   }
 
   /**
    * Records the machine's current boot id in `.boot`. Call it once the logs are recovered, before the first
-   * append.
+   * append. Recovery has not rewritten an offline log, which may be readable at the next startup, so the file
+   * stays missing for it.
    */
-  async opened(): Promise<void> {
-    if (!this.pageCacheLost) return;
+  async opened(hasOfflineLogs: boolean): Promise<void> {
+    if (!this.pageCacheLost || (this.mustRewrite && hasOfflineLogs)) return;
     await writeAtomically(this.#disk, this.#dir, BOOT_FILE, new TextEncoder().encode(this.#bootId));
   }
 
