@@ -93,7 +93,7 @@ describe('a cluster that has moved', () => {
     }),
   );
 
-  it.each(['is cut off', 'has restarted'])(
+  it.each(['is cut off', 'has restarted', 'was paused'])(
     'is not left again through a node that %s during the failback',
     (how) =>
       between(
@@ -111,6 +111,7 @@ describe('a cluster that has moved', () => {
             ({ from, to }) =>
               hosts.includes(from) && hosts.includes(to) && (from === hosts[2]) !== (to === hosts[2]),
           );
+          if (how === 'was paused') outdated.machine.pause();
           await sleep(15_000);
           await back.force();
           if (how === 'has restarted') {
@@ -126,7 +127,10 @@ describe('a cluster that has moved', () => {
             source.cluster.bootstrap.toReversed(),
           ).client();
           const value = new TextEncoder().encode('after');
-          await client.producer().send({ topic: 't', partition: 0, value });
+          const sent = client.producer().send({ topic: 't', partition: 0, value });
+          // It resumes before the client tries another node, and has not yet noticed that it is fenced.
+          if (how === 'was paused') await sleep(50).then(() => outdated.machine.resume());
+          await sent;
           expect(client.internalCluster().nodes.clusterId).toBe(
             source.cluster.member(1).node?.raft.clusterId,
           );

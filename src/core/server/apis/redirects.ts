@@ -45,17 +45,16 @@ const CLOSE_DELAY_MS = 300;
 /** librdkafka asks for metadata 250 ms after NOT_LEADER_OR_FOLLOWER, and only on a connection that is open then. */
 const KAFKA_CLOSE_DELAY_MS = 2_000;
 
-const UNSURE = 'this node is fenced, and does not know whether its cluster has moved; use another node';
+const UNSURE = 'this node cannot confirm that its cluster is still redirected; use another node';
 
 /**
- * Returns the cluster that a client's handshake announces as the successor. A node is fenced while it starts, and while
- * it is cut off. It may then have missed a failback, and a client that it sent to the standby would stay there.
- * @throws KafkaError BROKER_NOT_AVAILABLE
+ * Returns the cluster that a client's handshake announces as the successor. The client then confirms it with a Metadata
+ * request. A fenced node is starting or cut off, so it closes the connection instead of delaying that request.
  */
 export function successorIdFor({ image, isFenced }: BrokerContext, from: RequestContext): string | undefined {
   const freeze = redirectOf(image());
-  if (!freeze || !isApplication(from) || from.caller.encoding === 'kafka') return undefined;
-  if (isFenced()) throw new KafkaError('BROKER_NOT_AVAILABLE', UNSURE);
+  if (!freeze || !isApplication(from)) return undefined;
+  if (isFenced()) from.caller.close(UNSURE);
   return freeze.clusterId;
 }
 
@@ -63,6 +62,7 @@ export function successorIdFor({ image, isFenced }: BrokerContext, from: Request
 export function redirected(served: ServedApi, handler: ServedApi['handler']): ServedApi['handler'] {
   const { api, changesProgress = PROGRESS_CHANGES.has(api.key) } = served;
   if (HANDSHAKES.has(api.key)) return handler;
+  const isLookup = api.key === Metadata.key || api.key === FindCoordinator.key;
   const redirect = async (freeze: FreezeImage, ...[context, request, from]: Parameters<typeof handler>) => {
     const close = () => from.caller.close(movedReason(freeze));
     const isKafka = from.caller.encoding === 'kafka';
@@ -75,7 +75,6 @@ export function redirected(served: ServedApi, handler: ServedApi['handler']): Se
     }
     // A retry learns here whether its first attempt succeeded, which the other cluster cannot know.
     const isRetry = api.key === Produce.key || api.key === EndTxn.key;
-    const isLookup = api.key === Metadata.key || api.key === FindCoordinator.key;
     const response = isRetry || isLookup ? await handler(context, request, from) : undefined;
     if (response === undefined) {
       context.rejections.thrown(
@@ -98,18 +97,28 @@ export function redirected(served: ServedApi, handler: ServedApi['handler']): Se
     }
     return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
   };
+  // This node may have missed a failback. After a forced one, a client that it sent to the standby would stay there.
+  const redirectIfConfirmed = async (...[context, request, from]: Parameters<typeof handler>) => {
+    try {
+      await context.catchUp.confirm();
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      context.rejections.thrown(api.name, request, new KafkaError('BROKER_NOT_AVAILABLE', UNSURE), from);
+      return from.caller.close(UNSURE);
+    }
+    const freeze = redirectOf(context.image());
+    return await (freeze ? redirect(freeze, context, request, from) : handler(context, request, from));
+  };
   const lookUp = async (...[context, request, from]: Parameters<typeof handler>) => {
     const response = (await handler(context, request, from)) as FindCoordinatorResponse | undefined;
     return response && context.arrivals.isFirstLookup(from.caller) ? withoutCoordinators(response) : response;
   };
   return (context, request, from) => {
     const freeze = redirectOf(context.image());
-    if (freeze && isApplication(from)) {
-      if (!context.isFenced()) return redirect(freeze, context, request, from);
-      context.rejections.thrown(api.name, request, new KafkaError('BROKER_NOT_AVAILABLE', UNSURE), from);
-      from.caller.close(UNSURE);
-      return undefined;
-    }
+    if (freeze && isApplication(from))
+      return isLookup
+        ? redirectIfConfirmed(context, request, from)
+        : redirect(freeze, context, request, from);
     // A reversal takes the topics out of the freeze, and the groups are then those of a standby.
     if (freeze && freeze.topics.size > 0 && changesProgress && !isPeer(from))
       throw new KafkaError('POLICY_VIOLATION', `${movedReason(freeze)}; make the change there`);
