@@ -45,7 +45,9 @@ function apply(step: Step, events: readonly Event[], topics: readonly Topic[]): 
     case 'loaded':
       return events.map(({ key, n, at }) => {
         const rows = other.filter((row) => row.key === key);
-        const row = step.op === 'loaded' ? rows.at(-1) : byTime(rows).findLast((each) => each.at <= at);
+        // After a change of key, a table keeps the row with the newest event time instead of the last one.
+        const latest = (step.side.isRekeyed ? byTime(rows) : rows).at(-1);
+        const row = step.op === 'loaded' ? latest : byTime(rows).findLast((each) => each.at <= at);
         return { key, at, n: combine(n, row && row.n > 0 ? row.n : null) };
       });
     default: {
