@@ -57,7 +57,7 @@ export async function runView(context: PartContext, view: Step<'view'>): Promise
       { view: view.name, topic: truncated },
       'The new view lacks the records that its input has already deleted',
     );
-  // A join would miss the rows for good, and a rebuild would replace its old result with a partial one.
+  // A join would miss the rows permanently, and a rebuild would replace its old result with a partial one.
   if (usesHistory || (await countRecords(admin, [view.name])) > 0) {
     const unread = inputs.filter((input) => !committed.some(({ topic }) => topic === input));
     await awaitCapture(context, view, capturedOf(declaration, unread));

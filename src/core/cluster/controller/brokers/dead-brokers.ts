@@ -1,4 +1,4 @@
-/** Finds the brokers that have been down for `dead.broker.replacement.ms`, and those that have returned for good. */
+/** Finds the brokers that have been down for `dead.broker.replacement.ms`, and those that have returned and stayed healthy. */
 
 import { ifRunning } from '../../../protocol/scaling/operation.ts';
 import { ALL_BROKERS, brokerConfigIn, REPLACEMENT_DELAY } from '../../metadata/broker-configs.ts';

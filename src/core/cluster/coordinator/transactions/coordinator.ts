@@ -396,7 +396,7 @@ export class TransactionCoordinator {
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
         // The next tick sends them. Both the rejection and the markers of this node's own partitions can settle
-        // without I/O, so an immediate retry would block the event loop for good.
+        // without I/O, so an immediate retry would block the event loop indefinitely.
         if (this.#leadership.isCurrent(term)) this.#queueMarkers(term, transactionalId);
       });
     }
