@@ -63,6 +63,7 @@ class MsgpackReader {
   readonly #bytes: Uint8Array;
   readonly #elementsMax: number;
   readonly #budget: EntryBudget | undefined;
+  #dataView: DataView | undefined;
   #position = 0;
   #depth = 0;
   #elements = 0;
@@ -107,9 +108,9 @@ class MsgpackReader {
       case 0xc6:
         return this.#copy(this.length(4));
       case 0xca:
-        return viewOf(bytes).getFloat32(this.#advance(4));
+        return this.#view().getFloat32(this.#advance(4));
       case 0xcb:
-        return viewOf(bytes).getFloat64(this.#advance(8));
+        return this.#view().getFloat64(this.#advance(8));
       case 0xcc:
         return bytes[this.#advance(1)];
       case 0xcd:
@@ -117,7 +118,7 @@ class MsgpackReader {
       case 0xce:
         return readUint32(bytes, this.#advance(4));
       case 0xcf:
-        return Number(viewOf(bytes).getBigUint64(this.#advance(8)));
+        return Number(this.#view().getBigUint64(this.#advance(8)));
       case 0xd0:
         return readInt8(bytes, this.#advance(1));
       case 0xd1:
@@ -139,6 +140,13 @@ class MsgpackReader {
       default:
         throw notAllowed(token);
     }
+  }
+
+  /** Only floats and uint64 values need a DataView. Most messages have none, but each timestamp is a float. */
+  #view(): DataView {
+    const bytes = this.#bytes;
+    this.#dataView ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    return this.#dataView;
   }
 
   /** Skips `count` bytes, and returns the position where they begin. */
@@ -188,11 +196,6 @@ class MsgpackReader {
     this.#depth--;
     return values;
   }
-}
-
-/** Creates a DataView on demand. Only floats and uint64 values need one, and they are rare. */
-function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, byteLength);
 }
 
 function notAllowed(token: number): ProtocolError {

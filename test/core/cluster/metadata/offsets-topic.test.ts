@@ -44,6 +44,23 @@ describe('log offsets in __consumer_offsets', () => {
     expect([image.offsetsLogEnds[48], image.offsetsLogEnds[0]]).toEqual([3, 2]);
   });
 
+  test('follow the order of a record whose topics alternate, and leave the earlier image unchanged', () => {
+    const other = uuidFrom(new Uint8Array(16).fill(2));
+    const fields = { offset: 7, leaderEpoch: -1, metadata: '', commitTimestampMs: 1 };
+    const commits = [TOPIC, TOPIC, other, TOPIC, other].map((topicId, at) => ({
+      ...fields,
+      topicId,
+      partition: at % 3,
+    }));
+    const before = EMPTY_IMAGE.apply([level(4)], 1).apply([commit('test', 0, 1)], 2);
+    const after = before.apply([{ type: 'GroupOffsets', groupId: 'test', commits }], 3);
+    expect(after.groups.get('test')?.offsets.toJS()).toMatchObject({
+      [TOPIC]: { 0: { logOffset: 5 }, 1: { logOffset: 3 } },
+      [other]: { 1: { logOffset: 6 }, 2: { logOffset: 4 } },
+    });
+    expect(logOffsets(before, 'test')).toEqual({ 0: 0, 1: 1 });
+  });
+
   test('are preserved by a snapshot and continue after it', () => {
     const image = EMPTY_IMAGE.apply([level(4)], 1)
       .apply([commit('test', 0, 1, 2)], 2)

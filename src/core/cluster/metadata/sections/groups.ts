@@ -482,12 +482,18 @@ function withCommits<C extends Commit>(
   logOffsetOf: (commit: C) => number,
 ): Offsets {
   return before.withMutations((next) => {
-    for (const commit of commits) {
-      const { topicId, partition, offset, leaderEpoch, metadata, commitTimestampMs } = commit;
-      const logOffset = logOffsetOf(commit);
+    // Consecutive commits of a topic share one copy of its map. Their order decides their log offsets.
+    for (let at = 0; at < commits.length;) {
+      const { topicId } = commits[at] as C;
       const ofTopic = next.get(topicId) ?? persistentMap<number, CommittedOffset>();
-      const committed = { offset, leaderEpoch, metadata, commitTimestampMs, logOffset };
-      next.set(topicId, ofTopic.set(partition, committed));
+      const changed = ofTopic.withMutations((partitions) => {
+        for (let commit = commits[at]; commit?.topicId === topicId; commit = commits[++at]) {
+          const { partition, offset, leaderEpoch, metadata, commitTimestampMs } = commit;
+          const logOffset = logOffsetOf(commit);
+          partitions.set(partition, { offset, leaderEpoch, metadata, commitTimestampMs, logOffset });
+        }
+      });
+      next.set(topicId, changed);
     }
   });
 }

@@ -75,8 +75,15 @@ export function outcomeOf(result: Fields): Change['outcome'] | undefined {
   if (result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return 'unknown';
   if (result.errorCode) return undefined;
   const lists = listsIn(result);
-  const parts = lists.flat().filter(isFields).map(outcomeOf);
-  return lists.length === 0 || parts.includes('done') ? 'done' : parts.find(Boolean);
+  if (lists.length === 0) return 'done';
+  let outcome: Change['outcome'] | undefined;
+  for (const list of lists)
+    for (const part of list) {
+      const own = isFields(part) ? outcomeOf(part) : undefined;
+      if (own === 'done') return own;
+      outcome ??= own;
+    }
+  return outcome;
 }
 
 /** Returns the keys used to match a request item with its result in the response. */
