@@ -157,9 +157,12 @@ export function twoOwners(history: History): Anomaly[] {
 
 function twoInOneGeneration(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
-  const owners = new Map<string, string>();
+  const ownersByGroup = new Map<string, Map<string, string>>();
   for (const operation of history) {
+    if (operation.type === 'groupRemoved') ownersByGroup.delete(operation.group);
     if (operation.type !== 'assigned' || operation.generation === undefined) continue;
+    const owners = ownersByGroup.get(operation.group) ?? new Map<string, string>();
+    ownersByGroup.set(operation.group, owners);
     // A restarted static member rejoins in the same generation.
     const owner = operation.instance ?? operation.member;
     for (const partition of operation.partitions) {

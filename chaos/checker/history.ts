@@ -181,6 +181,12 @@ interface Settled {
   readonly awayMsMax: number | undefined;
 }
 
+/** The coordinator has removed an empty group. As in Kafka, a new group with that id starts at generation 1. */
+interface GroupRemoved {
+  readonly type: 'groupRemoved';
+  readonly group: string;
+}
+
 /** One replica's records below its high watermark, read directly from its log at the end of the run. */
 export interface NodeLog {
   readonly type: 'nodeLog';
@@ -203,6 +209,7 @@ export type Operation =
   | FetchedOffset
   | Ownership
   | Settled
+  | GroupRemoved
   | TopicChange
   | DescribedTopic
   | NodeLog;

@@ -1,4 +1,5 @@
 import { LogTruncationError } from '../../src/client/index.ts';
+import { deltaOf } from '../../src/core/cluster/metadata/delta.ts';
 import { lastFailedAssertion } from '../../src/core/platform/assert.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/core/protocol/protocol-version.ts';
 import { loadCron } from '../../src/queues/scheduler/cron.ts';
@@ -164,6 +165,12 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     (...about) => new Situations(...about, coverage),
     () => new Handovers(cluster, plan),
     (_, image) => new LogStarts(cluster, image, recorder),
+    () => ({
+      onCommitted(before, after) {
+        for (const { id } of deltaOf(before.groups, after.groups).removed)
+          recorder.add({ type: 'groupRemoved', group: id });
+      },
+    }),
     () => (isTiered ? tiers : {}),
     () => (plan.pausesMs.operations ? new SafeOperations(cluster) : {}),
   ]);

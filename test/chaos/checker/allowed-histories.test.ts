@@ -84,6 +84,15 @@ describe('unusual histories that are valid', () => {
       ],
     ],
     [
+      'a generation that repeats after the group was removed',
+      [
+        inGeneration(1, owns('assigned', 'm', 0)),
+        { type: 'groupRemoved', group: 'g' },
+        owns('lost', 'm', 1),
+        inGeneration(1, owns('assigned', 'n', 2)),
+      ],
+    ],
+    [
       'a commit that was under way when another process took the name over',
       [
         named('a', owns('assigned', 'a/1', 0)),

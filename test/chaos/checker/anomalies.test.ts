@@ -217,6 +217,17 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
       ],
     },
     {
+      rule: 'two owners',
+      name: 'in one generation of a group that was removed before, while another group is removed',
+      history: [
+        { type: 'groupRemoved', group: 'g' },
+        inGeneration(1, owns('assigned', 'm', 0)),
+        owns('revoked', 'm', 1),
+        { type: 'groupRemoved', group: 'other' },
+        inGeneration(1, owns('assigned', 'n', 2)),
+      ],
+    },
+    {
       rule: 'poll skip',
       name: 'of what was not deleted',
       history: [poll('all', ABCD), poll('r', [[0, 'v0']]), logStart(2), poll('r', [[3, 'v3']])],
