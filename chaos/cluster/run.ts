@@ -167,8 +167,9 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     (_, image) => new LogStarts(cluster, image, recorder),
     () => ({
       onCommitted(before, after) {
-        for (const { id } of deltaOf(before.groups, after.groups).removed)
-          recorder.add({ type: 'groupRemoved', group: id });
+        // The loss of a group with members would be a fault, so it must not excuse a repeated generation.
+        for (const { id, members } of deltaOf(before.groups, after.groups).removed)
+          if (members.size === 0) recorder.add({ type: 'groupRemoved', group: id });
       },
     }),
     () => (isTiered ? tiers : {}),
