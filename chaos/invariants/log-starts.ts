@@ -93,8 +93,10 @@ export class LogStarts implements Invariant {
     if (!topic || offset < before) return;
     const place = { topic: topic.name, partition };
     // `topic.config` omits the queue of a copy.
-    const { queueGroup = '' } = topicConfigOf(topic.configs);
-    const finished = sharePartitionOf(this.#image(), queueGroup, topicId, partition);
+    const { queueGroup } = topicConfigOf(topic.configs);
+    // The image of the core alone has no share partitions, and none of its topics is a queue.
+    const finished =
+      queueGroup === undefined ? undefined : sharePartitionOf(this.#image(), queueGroup, topicId, partition);
     const applicationId = /^(\w+)-.+-repartition$/.exec(topic.name)?.[1] ?? '';
     const processed = this.#image().groups.get(applicationId)?.offsets.get(topicId)?.get(partition);
     // The offsets that a promotion has skipped hold no records.
