@@ -13,7 +13,7 @@ test.each(['23505', '42P07', '42710'])(
 );
 
 test.each([
-  ['a name that is taken for good', '42710', 2],
+  ['a name that is taken permanently', '42710', 2],
   ['a missing permission', '42501', 1],
 ])('%s is reported', async (_, code, attempts) => {
   const query = vi.fn().mockRejectedValue(failure(code));
