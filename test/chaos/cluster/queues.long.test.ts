@@ -3,12 +3,16 @@ import { CLAIMABLE_JOB_SITUATIONS } from '../../../chaos/workloads/queues/claima
 import { JOB_MODEL_SITUATIONS } from '../../../chaos/workloads/queues/job-model/index.ts';
 import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
 import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/queues/tracked-jobs.ts';
-import { simulate } from './support/plans.ts';
+import { simulate, unreached } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 
 test('job queues keep their guarantees under random faults', { timeout: TIMEOUT_MS }, async () => {
-  const output = await simulate('queues', ['--scenario', 'queues', '--seeds', '5']);
-  expect(QUEUE_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
+  const random = await simulate('queues', ['--scenario', 'queues', '--seeds', '5']);
+  const rare = 'job accepted without confirmation';
+  expect(unreached(QUEUE_SITUATIONS, random).filter((name) => name !== rare)).toEqual([]);
+  // Only a quarter of the random plans interrupt an acknowledgement, so five of them are too few.
+  const failovers = await simulate('queues', ['--scenario', 'queueFailovers', '--seeds', '8']);
+  expect(unreached([rare], random, failovers)).toEqual([]);
 });
 
 test('long jobs run once through failovers and connection resets', { timeout: TIMEOUT_MS }, async () => {
@@ -22,21 +26,21 @@ test('an erasure deadline loses no unfinished job', { timeout: TIMEOUT_MS }, asy
 
 test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {
   const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '10']);
-  expect(TRACKED_JOB_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
+  expect(unreached(TRACKED_JOB_SITUATIONS, output)).toEqual([]);
 });
 
 test('random calls of the job API match the reference', { timeout: TIMEOUT_MS }, async () => {
   const failovers = await simulate('queues', ['--scenario', 'jobModel', '--seeds', '5']);
   const network = await simulate('queues', ['--scenario', 'jobModelNetwork', '--base', '6', '--seeds', '3']);
   const steps = await simulate('queues', ['--scenario', 'jobModelSteps', '--seeds', '2']);
-  expect(JOB_MODEL_SITUATIONS.filter((name) => !`${failovers}${network}${steps}`.includes(name))).toEqual([]);
+  expect(unreached(JOB_MODEL_SITUATIONS, failovers, network, steps)).toEqual([]);
 });
 
 test('claimable jobs and their flows keep their guarantees', { timeout: TIMEOUT_MS }, async () => {
   const failovers = await simulate('queues', ['--scenario', 'claimableJobs', '--seeds', '3']);
   const network = await simulate('queues', ['--scenario', 'claimableJobsNetwork', '--seeds', '2']);
   await simulate('queues', ['--scenario', 'addedJobs', '--seeds', '1']);
-  expect(CLAIMABLE_JOB_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
+  expect(unreached(CLAIMABLE_JOB_SITUATIONS, failovers, network)).toEqual([]);
 });
 
 test('all kinds of job share the limits of their queue', { timeout: TIMEOUT_MS }, async () => {

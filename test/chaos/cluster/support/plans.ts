@@ -18,3 +18,10 @@ export async function simulate(name: string, args: readonly string[]): Promise<s
   if (code !== 0) throw new Error(output);
   return output;
 }
+
+/** Returns the situations that no run reached. The coverage table lists expected situations even if their count is 0. */
+export function unreached(situations: readonly string[], ...outputs: readonly string[]): string[] {
+  const rows = outputs.join('\n').matchAll(/^situation: (.+?) +[1-9]\d* +[\d.]+ %$/gm);
+  const reached = new Set(Array.from(rows, ([, name]) => name));
+  return situations.filter((name) => !reached.has(name));
+}
