@@ -1,6 +1,6 @@
 /** Divides the long tests into the shards of CI. */
 
-export const SHARDS = 6;
+export const SHARDS = 12;
 /** The number of test files that run at once on two cores. */
 const WORKERS = 3;
 /** The estimate for a file that `durations.json` does not list yet. */
