@@ -7,12 +7,9 @@ import { simulate, unreached } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 
 test('job queues keep their guarantees under random faults', { timeout: TIMEOUT_MS }, async () => {
-  const random = await simulate('queues', ['--scenario', 'queues', '--seeds', '5']);
-  const rare = 'job accepted without confirmation';
-  expect(unreached(QUEUE_SITUATIONS, random).filter((name) => name !== rare)).toEqual([]);
-  // Only a quarter of the random plans interrupt an acknowledgement, so five of them are too few.
-  const failovers = await simulate('queues', ['--scenario', 'queueFailovers', '--seeds', '8']);
-  expect(unreached([rare], random, failovers)).toEqual([]);
+  // Only a quarter of these plans interrupt an acknowledgement, so five plans often miss that situation.
+  const output = await simulate('queues', ['--scenario', 'queues', '--seeds', '12']);
+  expect(unreached(QUEUE_SITUATIONS, output)).toEqual([]);
 });
 
 test('long jobs run once through failovers and connection resets', { timeout: TIMEOUT_MS }, async () => {
