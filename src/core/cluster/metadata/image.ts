@@ -45,55 +45,62 @@ export interface MetadataFeature {
 interface ImageFields extends MetadataState {
   /** The index of the last metadata log entry applied to this image, or 0 if none has been applied. */
   readonly index: number;
+  readonly format: MetadataFormat;
+  readonly rules: Rules<MetadataImage>;
 }
 
-/** A base class that copies the metadata state onto the image as properties, such as `image.brokers`. */
+/**
+ * Returns a copy that V8 can clone as one block. That requires all properties to be stored inside the object, as they
+ * are in the results of `JSON.parse`. An image then costs 0.5 kB instead of 8 kB, and every entry copies one.
+ */
+function clonable(fields: ImageFields): ImageFields {
+  const shape = Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
+  return Object.assign(JSON.parse(JSON.stringify(shape)), fields);
+}
+
+/**
+ * A base class whose instances have the metadata state as properties, such as `image.brokers`. Its subclass must have
+ * no private fields, because V8 would then copy an instance property by property.
+ */
 const WithFields = class {
   constructor(fields: ImageFields) {
-    Object.assign(this, fields);
+    // biome-ignore lint/correctness/noConstructorReturn: only a new object can be a clone
+    return Object.setPrototypeOf({ ...fields }, new.target.prototype);
   }
 } as new (
   fields: ImageFields,
 ) => ImageFields;
 
 /**
+ * Copies of `brokers` in native Maps, which are faster to read than the immutable map. This matters when a
+ * failover changes thousands of partitions and looks up the broker of every replica.
+ */
+const NATIVE_BROKERS = new WeakMap<ImageFields['brokers'], ReadonlyMap<number, BrokerImage>>();
+
+/**
  * An immutable view of the cluster metadata after applying the metadata log up to and including entry
  * `index`.
  */
 export class MetadataImage extends WithFields {
-  readonly #format: MetadataFormat;
-  readonly #rules: Rules<MetadataImage>;
-
   /** Returns the metadata of an empty cluster whose nodes have these features. */
   static empty(features: readonly MetadataFeature[]): MetadataImage {
     const format = new MetadataFormat(features.flatMap(({ added }) => added));
-    const fields = Object.assign({ index: 0 }, ...format.sections.map(({ empty }) => empty));
-    return new MetadataImage(fields, format, combinedRules(features.map(({ rules }) => rules)));
+    const rules = combinedRules(features.map(({ rules }) => rules));
+    const fields = Object.assign({ index: 0, format, rules }, ...format.sections.map(({ empty }) => empty));
+    return new MetadataImage(clonable(fields));
   }
 
-  private constructor(fields: ImageFields, format: MetadataFormat, rules: Rules<MetadataImage>) {
+  private constructor(fields: ImageFields) {
     super(fields);
-    this.#format = format;
-    this.#rules = rules;
   }
-
-  get format(): MetadataFormat {
-    return this.#format;
-  }
-
-  get rules(): Rules<MetadataImage> {
-    return this.#rules;
-  }
-
-  /**
-   * A copy of `brokers` in a native Map, which is faster to read than the immutable map. This matters when a
-   * failover changes thousands of partitions and looks up the broker of every replica.
-   */
-  #brokersById: ReadonlyMap<number, BrokerImage> | undefined;
 
   broker(id: number): BrokerImage | undefined {
-    this.#brokersById ??= new Map(this.brokers);
-    return this.#brokersById.get(id);
+    let brokers = NATIVE_BROKERS.get(this.brokers);
+    if (!brokers) {
+      brokers = new Map(this.brokers);
+      NATIVE_BROKERS.set(this.brokers, brokers);
+    }
+    return brokers.get(id);
   }
 
   topicByName(name: string): TopicImage | undefined {
@@ -137,7 +144,7 @@ export class MetadataImage extends WithFields {
 
   /** Returns an image in which these fields are replaced. */
   with(fields: Partial<ImageFields>): MetadataImage {
-    return Object.assign(new MetadataImage(this, this.#format, this.#rules), fields);
+    return Object.assign(new MetadataImage(this), fields);
   }
 
   /** Returns the registered brokers, sorted by id. */
@@ -162,10 +169,10 @@ export class MetadataImage extends WithFields {
   /** Applies some records of entry `index`. The image may already have the earlier records of that entry. */
   applyPart(records: readonly MetadataRecord[], index: number): MetadataImage {
     const entry = new Entry(index);
-    // A copy costs kilobytes, and a request can apply 100,000 records one by one, so this is the only copy.
+    // An entry can have 100,000 records, so they all change this one copy.
     const next = this.with({ index });
     for (const record of records)
-      for (const apply of this.#format.appliersOf(record.type))
+      for (const apply of this.format.appliersOf(record.type))
         Object.assign(next, apply(next, record, entry));
     return next;
   }

@@ -84,10 +84,12 @@ export function checkTieringConfigs(
   };
   const effective = (name: string) => get(name) ?? image.topicDefaults.get(name);
   const invalid = (message: string) => new KafkaError('INVALID_CONFIG', message);
-  const { tiering, isCompacted, retentionMs, retentionBytes } = topicConfigOf({ get }, image.topicDefaults);
   const wasTiered = existing?.config.tiering !== undefined;
+  // Parsing all configs allocates 5 kB, and one request can create 10,000 topics.
+  if (!wasTiered && effective('remote.storage.enable') !== 'true') return;
+  const { tiering, isCompacted, retentionMs, retentionBytes } = topicConfigOf({ get }, image.topicDefaults);
   if (!tiering) {
-    if (!wasTiered || get('remote.log.delete.on.disable') === 'true') return;
+    if (get('remote.log.delete.on.disable') === 'true') return;
     throw invalid(
       'disabling remote.storage.enable deletes the remote data, so it requires remote.log.delete.on.disable=true; ' +
         'to keep the data readable and only stop uploads, set remote.log.copy.disable=true instead',

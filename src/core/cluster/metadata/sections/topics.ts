@@ -37,7 +37,7 @@ const WHILE_STAGED: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** A mirrored topic is compacted, but otherwise only its source decides what is deleted or delivered. */
-const WHILE_MIRRORED = [...WHILE_STAGED].filter(([name]) => name !== 'cleanup.policy');
+const WHILE_MIRRORED = new Map([...WHILE_STAGED].filter(([name]) => name !== 'cleanup.policy'));
 
 const records = {
   Topic: { id: 3, fields: struct({ name: string(), topicId: uuid() }) },
@@ -287,7 +287,7 @@ export const topics = section({
 function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['configs']): TopicImage {
   const imposed = topic.restoreId === undefined ? topic.isMirrored && WHILE_MIRRORED : WHILE_STAGED;
   const configs = overridesOf(topic, defaults);
-  const effective = imposed ? persistentMap([...configs, ...imposed]) : configs;
+  const effective = imposed ? { get: (name: string) => imposed.get(name) ?? configs.get(name) } : configs;
   return { ...topic, configs, config: topicConfigOf(effective, defaults) };
 }
 
