@@ -64,6 +64,7 @@ import { alterReassignments, listReassignments } from './partitions/reassignment
 import { alterRemoteLog } from './partitions/remote-logs.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
 import { alterConfigs, replaceConfigs } from './topics/topic-configs.ts';
+import { mayAllowUncleanElection } from './topics/topic-defaults.ts';
 import { type Entropy, Topics } from './topics/topics.ts';
 
 /** The inputs of a newly active controller. `image` contains all changes made by its predecessors. */
@@ -198,6 +199,7 @@ export class ControllerCore {
       checkNotFrozen(image, decision.draft.records, 'THROTTLING_QUOTA_EXCEEDED');
       for (const feature of this.#features) feature.checkChange?.(decision.draft, entropy.wallMs);
     }
+    if (decision.draft.records.some(mayAllowUncleanElection)) this.#brokers.electAfterChange(decision.draft);
     return decision;
   }
 

@@ -74,7 +74,7 @@ export class Brokers {
    * skips the search for such partitions.
    */
   #mayLackLeaders = true;
-  /** The session time until which elections wait for the log ends of live replicas. Each unfencing renews it. */
+  /** The session time until which elections wait for the log ends of live replicas. An unfencing or a repair renews it. */
   #comparesUntilMs: number;
   /** The session time of each known broker's last attempt to register, which shows that it runs even if it must wait. */
   readonly #attemptedAtMs = new Map<number, number>();
@@ -186,11 +186,16 @@ export class Brokers {
     // Record the broker's corrupt replicas first, because unfencing it triggers leader elections. Otherwise a
     // corrupt replica could be elected, and the intact replicas that were in sync with it would no longer be
     // eligible to lead.
-    recordCorruptReplicas(draft, broker, request.offlineReplicas);
+    const isRepaired = recordCorruptReplicas(draft, broker, request.offlineReplicas);
     this.logEnds.onReport(broker.id, request.logEnds);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
     else if (!broker.fenced && request.logEnds?.length)
       deposeOutdatedLeaders(draft, broker.id, request.logEnds);
+    if (isRepaired && !broker.fenced) {
+      // A repair starts a new leader epoch, for which no replica has reported its log end yet.
+      this.#comparesUntilMs = this.#sessions.nowMs + this.#sessions.timeoutMs;
+      this.electAfterChange(draft);
+    }
     this.#machines.set(broker.id, request.machine ?? null);
     this.#featureLevels.raise(draft);
     this.#recordMachines(draft);
@@ -336,6 +341,13 @@ export class Brokers {
     return draft;
   }
 
+  /** Adds the elections that a draft has made possible, by repairing a replica or by allowing unclean elections. */
+  electAfterChange(draft: Draft): void {
+    this.#electMissing(draft);
+    // The draft may never be appended, so the next tick must not rely on a search of its image.
+    this.#mayLackLeaders = true;
+  }
+
   /** Fences brokers whose sessions have expired. Every tick retries until the change is appended. */
   fenceExpired(image: MetadataImage): Draft {
     const draft = new Draft(image);
@@ -395,12 +407,15 @@ function recordRun(draft: Draft, broker: BrokerImage, runId: string | null | und
     draft.push({ type: 'BrokerRun', brokerId: broker.id, brokerEpoch: broker.epoch, runId });
 }
 
-/** Stores changes to a broker's corrupt replicas. Every heartbeat carries the full list, usually unchanged. */
-function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): void {
+/**
+ * Stores changes to a broker's corrupt replicas, and returns whether one is no longer corrupt. Every heartbeat carries the full
+ * list, usually unchanged.
+ */
+function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): boolean {
   const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
   const replaced = without(before, replicas);
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
-  if (isSame || draft.image.featureLevel < FEATURE_LEVEL.offlineReplicas) return;
+  if (isSame || draft.image.featureLevel < FEATURE_LEVEL.offlineReplicas) return false;
   draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
   // The broker has replaced these corrupt replicas with empty ones, but Fetch requests that it sent earlier
   // may still be in flight. Bump the leader and partition epochs, so that the leader does not conclude from
@@ -414,6 +429,7 @@ function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: Offl
     { brokerId, brokerEpoch, replicas, before },
     'A broker reported a change in its corrupt replicas',
   );
+  return replaced.length > 0;
 }
 
 function without(replicas: OfflineReplicas, others: OfflineReplicas): OfflineReplicas {

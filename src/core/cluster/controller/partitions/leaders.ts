@@ -8,7 +8,7 @@ import { type Decision, Draft } from '../draft.ts';
 import { attempt, unknownPartition } from '../responses.ts';
 import type { LogEnds } from './log-ends.ts';
 import { changePartition, moveLeader } from './partition-change.ts';
-import { changeAll, goalOf } from './partitions.ts';
+import { changeAll, electionGoalOf } from './partitions.ts';
 
 type TopicResponse = ElectLeadersResponse['replicaElectionResults'][number];
 type PartitionResponse = TopicResponse['partitionResult'][number];
@@ -66,6 +66,11 @@ function electPreferred(image: MetadataImage, topicName: string, index: number):
   const [preferred] = partition.replicas;
   if (preferred === undefined || partition.leader === preferred || image.rules.placesLeaders(image, topic))
     throw new KafkaError('ELECTION_NOT_NEEDED');
+  if (partition.leader === NO_LEADER)
+    throw new KafkaError(
+      'PREFERRED_LEADER_NOT_AVAILABLE',
+      'the partition has no leader; the controller elects one when an eligible replica is alive and the logs are compared',
+    );
   if (!canMoveTo(image, partition, preferred))
     throw new KafkaError(
       'PREFERRED_LEADER_NOT_AVAILABLE',
@@ -84,7 +89,7 @@ function electUnclean(
   if (partition.leader !== NO_LEADER) throw new KafkaError('ELECTION_NOT_NEEDED');
   const record = changePartition(
     partition,
-    logEnds.refine({ ...goalOf(image, topic, partition), unclean: true }, partition),
+    logEnds.refine({ ...electionGoalOf(image, topic, partition), unclean: true }, partition),
   );
   if (!record || record.leader === NO_LEADER)
     throw new KafkaError('ELIGIBLE_LEADERS_NOT_AVAILABLE', 'no replica of the partition is alive');
@@ -102,8 +107,12 @@ function find(
   throw unknownPartition(topicName, index);
 }
 
-/** True if a broker can lead a partition now. */
+/**
+ * True if a broker can take over from a partition's leader. The ISR of a partition without a leader can list brokers
+ * that are fenced or have returned with an older disk, so its election must compare their logs (`log-ends.ts`).
+ */
 export function canMoveTo(image: MetadataImage, partition: PartitionImage, brokerId: number): boolean {
+  if (partition.leader === NO_LEADER) return false;
   const isHealthy = image.isActive(brokerId) && !image.isDegraded(brokerId);
   return isHealthy && partition.isr.includes(brokerId) && image.serves(brokerId, partition);
 }

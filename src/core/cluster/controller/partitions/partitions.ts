@@ -14,25 +14,26 @@ import type { Draft } from '../draft.ts';
 import { changePartition, fenceChanges, type PartitionGoal } from './partition-change.ts';
 
 /**
- * Returns a partition's default desired state: keep the live ISR members, and the current leader if possible.
+ * Returns a partition's default desired state: keep the live ISR members, and the current leader if possible. A
+ * partition without a leader stays without one, because its election must compare the logs first (`log-ends.ts`).
  */
 export function goalOf(image: MetadataImage, topic: TopicImage, partition: PartitionImage): PartitionGoal {
+  const goal = electionGoalOf(image, topic, partition);
+  return partition.leader === NO_LEADER ? { ...goal, candidates: [] } : goal;
+}
+
+/** Like `goalOf`, but any replica is a candidate. Pass the result through `LogEnds.refine`. */
+export function electionGoalOf(
+  image: MetadataImage,
+  topic: TopicImage,
+  partition: PartitionImage,
+): PartitionGoal {
   return {
     image,
     isr: partition.isr.filter((id) => image.serves(id, partition)),
     minIsr: topic.config.minInsyncReplicas,
     unclean: topic.config.uncleanLeaderElection,
   };
-}
-
-/** Like `goalOf`, but leaves a partition without a leader to `electMissingLeaders`, which compares the logs first. */
-function goalWithoutElection(
-  image: MetadataImage,
-  topic: TopicImage,
-  partition: PartitionImage,
-): PartitionGoal {
-  const goal = goalOf(image, topic, partition);
-  return partition.leader === NO_LEADER ? { ...goal, candidates: [] } : goal;
 }
 
 /** The data that a restarted broker has lost: none, its unsynced writes, also some journaled ones, or all of it (empty disk). */
@@ -42,7 +43,7 @@ export type Loss = 'none' | 'unsynced' | 'journaled' | 'all';
 function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
   changeAll(draft, (topic, partition) =>
     brokerIds.some((id) => partition.isr.includes(id))
-      ? changePartition(partition, goalWithoutElection(draft.image, topic, partition))
+      ? changePartition(partition, goalOf(draft.image, topic, partition))
       : undefined,
   );
 }
@@ -68,7 +69,7 @@ export function leaveDegraded(draft: Draft): void {
 export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void {
   changeAll(draft, (topic, partition) => {
     if (!partition.isr.includes(brokerId) && !partition.elr.includes(brokerId)) return undefined;
-    const goal = goalWithoutElection(draft.image, topic, partition);
+    const goal = goalOf(draft.image, topic, partition);
     const lost = isLost(topic, partition, loss);
     return changePartition(partition, lost ? { ...goal, lost: brokerId } : goal);
   });
@@ -102,14 +103,11 @@ export function leaveForShutdown(draft: Draft, brokerId: number): number {
   });
 }
 
-/**
- * Moves leadership away from a broker's corrupt replicas, and elects repaired replicas for leaderless
- * partitions.
- */
+/** Moves leadership away from a broker's corrupt replicas, and removes them from the ISR and ELR. */
 export function removeCorruptReplicas(draft: Draft, brokerId: number): void {
   changeAll(draft, (topic, partition) => {
-    const { isr, elr, leader } = partition;
-    if (leader !== NO_LEADER && !isr.includes(brokerId) && !elr.includes(brokerId)) return undefined;
+    const { isr, elr } = partition;
+    if (!isr.includes(brokerId) && !elr.includes(brokerId)) return undefined;
     return changePartition(partition, goalOf(draft.image, topic, partition));
   });
 }
@@ -127,14 +125,14 @@ export function electMissingLeaders(
     draft,
     (topic, partition) => {
       if (partition.leader !== NO_LEADER) return undefined;
-      const goal = decide(goalOf(draft.image, topic, partition), partition);
+      const goal = decide(electionGoalOf(draft.image, topic, partition), partition);
       return goal && changePartition(partition, goal);
     },
     countMax,
   );
 }
 
-/** Updates a topic's ELRs and leaders in the same entry as its config change, so that both apply atomically. */
+/** Updates a topic's ISRs and ELRs in the same entry as its config change, so that both apply atomically. */
 export function applyTopicConfig(draft: Draft, before: TopicImage): void {
   const topic = draft.image.topics.get(before.id);
   if (!topic) return;

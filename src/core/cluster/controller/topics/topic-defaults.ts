@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/topics/internal-topics.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { persistentMap } from '../../metadata/persistent-map.ts';
-import type { RecordOf } from '../../metadata/records.ts';
+import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { formerNameOf, publishedNameOf } from '../../metadata/sections/topics.ts';
 import { MIN_INSYNC_REPLICAS, topicConfigOf } from '../../metadata/topic-config.ts';
 import { itemsOf } from '../../metadata/topic-config-definition.ts';
@@ -30,6 +30,13 @@ interface ChangedTopic extends Pick<TopicImage, 'id' | 'configs'> {
 /** Returns the name by which clients know a topic, or will know it once it is restored. */
 export const clientNameOf = (topic: Pick<TopicImage, 'name' | 'restoreId'>): string =>
   topic.restoreId === undefined ? formerNameOf(topic) : publishedNameOf(topic);
+
+/** True if a record may turn on `unclean.leader.election.enable`, which is off while a topic is staged or mirrored. */
+export function mayAllowUncleanElection(record: MetadataRecord): boolean {
+  if (record.type === 'Config' || record.type === 'BrokerConfig')
+    return record.name === UNCLEAN_ELECTION && record.value !== 'false';
+  return record.type === 'PublishTopic' || (record.type === 'TopicMirrored' && !record.isMirrored);
+}
 
 /** Returns the overrides that result from applying `records`. */
 export function configsAfter(

@@ -112,6 +112,7 @@ interface HeartbeatFields {
   readonly offlineReplicas?: BrokerHeartbeatRequest['offlineReplicas'];
   readonly machine?: string;
   readonly health?: BrokerHeartbeatRequest['health'];
+  readonly logEnds?: BrokerHeartbeatRequest['logEnds'];
 }
 
 export class Harness {
@@ -236,7 +237,7 @@ export class Harness {
 
   heartbeat(broker: TestBroker, over: HeartbeatFields = {}) {
     const { offset = this.image.index, wantFence = false, wantShutDown = false, offlineReplicas = [] } = over;
-    const { machine = null, health = null } = over;
+    const { machine = null, health = null, logEnds = null } = over;
     return this.call(BrokerHeartbeat, {
       brokerId: broker.id,
       brokerEpoch: broker.epoch,
@@ -247,6 +248,7 @@ export class Harness {
       offlineReplicas,
       machine,
       health,
+      logEnds,
     });
   }
 

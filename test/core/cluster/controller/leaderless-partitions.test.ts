@@ -1,0 +1,118 @@
+/** A partition without a leader gets one only after the logs of its replicas have been compared. */
+import { describe, expect, test } from 'vitest';
+import { NO_LEADER } from '../../../../src/core/cluster/metadata/image.ts';
+import { ERROR_CODE } from '../../../../src/core/protocol/errors/errors.ts';
+import { AlterPartitionReassignments } from '../../../../src/core/protocol/messages/alter-partition-reassignments.ts';
+import { ElectLeaders } from '../../../../src/core/protocol/messages/elect-leaders.ts';
+import type { Harness, TestBroker } from './support/harness.ts';
+import { HEALTHY } from './support/model.ts';
+import { three } from './support/three-brokers.ts';
+
+const UNCLEAN = 'unclean.leader.election.enable';
+
+/** Sends a heartbeat that reports a log of `endOffset` records, whose high watermark was not checkpointed. */
+function report(h: Harness, broker: TestBroker, endOffset: number, fields = {}) {
+  const { topicId, partition, leaderEpoch } = h.partition();
+  const end = { topicId, partition, leaderEpoch, lastEpoch: 0, endOffset, highWatermark: 0 };
+  return h.heartbeat(broker, { logEnds: [{ ...end, isOutdated: false }], ...fields });
+}
+
+/**
+ * All brokers have failed together. Brokers 1 and 2 have returned with older disks, and the election waits for
+ * broker 3, which has registered but not reported its log yet.
+ */
+async function waiting(config = {}) {
+  const { h, ...before } = await three(
+    { 'min.insync.replicas': '2' },
+    { brokerSessionTimeoutMs: 10_000, ...config },
+  );
+  for (const broker of [before.a, before.b, before.c]) await h.heartbeat(broker, { logEnds: [] });
+  h.time.advance(11_000);
+  h.commit();
+  const [a, b, c] = [await h.register(1), await h.register(2), await h.register(3)];
+  await report(h, a, 5);
+  await report(h, b, 5);
+  expect(h.partition()).toMatchObject({ leader: NO_LEADER, isr: [1, 2, 3] });
+  return { h, a, b, c };
+}
+
+type Scene = Awaited<ReturnType<typeof waiting>>;
+
+const EVENTS: Record<string, (scene: Scene) => Promise<unknown>> = {
+  'a preferred election': async ({ h }) => {
+    const response = await h.call(ElectLeaders, { electionType: 0, topicPartitions: null, timeoutMs: 1 });
+    expect(response.replicaElectionResults[0]?.partitionResult[0]?.errorCode).toBe(
+      ERROR_CODE.PREFERRED_LEADER_NOT_AVAILABLE,
+    );
+  },
+  'a config change': ({ h }) => h.alterConfig('t', 'retention.ms', '60000'),
+  'the permission for unclean elections': ({ h }) => h.alterConfig('t', UNCLEAN, 'true'),
+  'a reassignment': ({ h }) =>
+    h.call(AlterPartitionReassignments, {
+      timeoutMs: 1,
+      allowReplicationFactorChange: true,
+      topics: [{ name: 't', partitions: [{ partitionIndex: 0, replicas: [2, 1, 3] }] }],
+    }),
+  'a controlled shutdown': ({ h, b }) => report(h, b, 5, { wantShutDown: true }),
+  'a corrupt replica': ({ h, b }) =>
+    report(h, b, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] }),
+  'a full disk': async ({ h, a, b }) => {
+    for (let round = 0; round < 4; round++) {
+      await report(h, a, 5, { health: HEALTHY });
+      await report(h, b, 5, { health: { ...HEALTHY, isDiskFull: true } });
+      h.time.advance(600);
+      h.commit();
+    }
+    expect(h.image.isDegraded(2)).toBe(true);
+  },
+};
+
+describe('an election that waits for the most complete log', () => {
+  test.each(Object.entries(EVENTS))('is not preempted by %s', async (_, happen) => {
+    const scene = await waiting();
+    await happen(scene);
+    const { h, c } = scene;
+    expect(h.partition().leader).toBe(NO_LEADER);
+    await report(h, c, 9);
+    expect(h.partition().leader).toBe(3);
+  });
+
+  test('is not preempted by the periodic return of leadership to preferred replicas', async () => {
+    const { h, c } = await waiting({ leaderRebalanceIntervalMs: 1_000 });
+    h.time.advance(2_000);
+    h.commit();
+    expect(h.partition().leader).toBe(NO_LEADER);
+    await report(h, c, 9);
+    expect(h.partition().leader).toBe(3);
+  });
+});
+
+test('enabling unclean elections elects the most complete live replica', async () => {
+  const { h, a, b, c, lose } = await three();
+  await h.alterIsr(a, [a]);
+  lose(1);
+  await report(h, b, 5);
+  await report(h, c, 9);
+  expect(h.partition().leader).toBe(NO_LEADER);
+  await h.alterConfig('t', UNCLEAN, 'true');
+  expect(h.partition()).toMatchObject({ leader: 3, isr: [3] });
+});
+
+test('a repaired replica does not lead before the others have reported their logs', async () => {
+  const { h, a, b, c } = await three();
+  await h.alterIsr(a, [a]);
+  for (const broker of [a, b, c]) await h.heartbeat(broker, { logEnds: [] });
+  await report(h, a, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
+  for (let round = 0; round < 20; round++) {
+    for (const broker of [b, c]) await report(h, broker, 9);
+    await report(h, a, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
+    h.time.advance(500);
+    h.commit();
+  }
+  await report(h, a, 5);
+  expect(h.partition().leader).toBe(NO_LEADER);
+  for (const broker of [a, b, c]) await report(h, broker, 5);
+  h.time.advance(500);
+  h.commit();
+  expect(h.partition().leader).toBe(1);
+});
