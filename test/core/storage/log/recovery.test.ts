@@ -317,3 +317,48 @@ test('the first acknowledged records of a new segment survive a power loss', asy
     expect([log.failed, log.logEndOffset]).toEqual([undefined, count]);
   }
 });
+
+test('a power loss after recovery keeps the producer snapshot for which recovery deleted a segment', async () => {
+  const snapshot = `${PARTITION_DIR}/00000000000000000001.snapshot`;
+  const record = () => batch(['x'.repeat(100)], { producerId: 5, producerEpoch: 0, baseSequence: 0 });
+  for (let seed = 0; seed < 20; seed++) {
+    const node = new TestNode(seed, { segmentBytes: 100 }, NO_JOURNAL);
+    const log = await node.openLog();
+    log.appendAsLeader(record(), 1, 0);
+    log.appendAsLeader(batch(['y'.repeat(100)]), 1, 0);
+    await node.sync(log);
+    const segment = node.node.disk.peek(SEGMENT) ?? expect.fail('no segment');
+    await node.world.run(node.world.nowMs + 6_000);
+    log.setHighWatermark(2);
+    await node.settle(log.advanceLogStartOffset(1));
+    await node.world.run(node.world.nowMs + 6_000);
+    // Recreate a crash between the snapshot's rename and the fsync of its directory.
+    node.crash('process');
+    const { disk } = node.node.platform;
+    await node.settle(writeFile(disk, SEGMENT, segment));
+    await node.settle(disk.rename(snapshot, `${snapshot}.tmp`));
+    await node.settle(disk.syncDir(PARTITION_DIR));
+    await node.settle(disk.rename(`${snapshot}.tmp`, snapshot));
+
+    node.openDirectory().catch(() => {});
+    expect(await node.world.runUntil(() => !node.node.disk.files().has(SEGMENT), 60_000)).toBe(true);
+    const again = await node.reopenLog('power');
+    expect([seed, again.appendAsLeader(record(), 2, 0)]).toEqual([
+      seed,
+      { baseOffset: 0, lastOffset: 0, duplicate: true },
+    ]);
+  }
+});
+
+test('a start after a crash does not fsync an idle log with one segment', async () => {
+  const node = new TestNode(1, {}, NO_JOURNAL);
+  const log = await node.openLog();
+  log.appendAsLeader(batch(['idle']), 1, 0);
+  await node.sync(log);
+  await node.world.run(node.world.nowMs + 6_000);
+  node.crash('process');
+  for (const operation of ['sync', 'syncDir'] as const)
+    node.node.disk.inject({ operation, code: 'EIO', path: PARTITION_DIR });
+  const again = (await reopen(node)).log;
+  expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
+});

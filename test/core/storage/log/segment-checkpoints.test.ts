@@ -192,3 +192,13 @@ test('a truncation that a killed process did not fsync is durable before the seg
   const values = await node.readAll(await node.reopenLog('power'));
   expect(values.map(([, value]) => value.length)).toEqual([600, 600, 600, 600, 6000]);
 });
+
+test('a power loss after recovery does not undo a truncation that a killed process did not fsync', async () => {
+  const { node, log, disk } = await checkpointed({}, { recoveryScanBytes: 1e9 });
+  const { sizeBytes } = log;
+  void log.truncateTo(4);
+  await node.world.runUntil(() => (disk.peek(SEGMENT)?.length ?? 0) < sizeBytes, 1000);
+  expect((await node.reopenLog('process')).logEndOffset).toBe(4);
+  disk.survival = { kept: 0, torn: 0 };
+  expect((await node.reopenLog('power')).logEndOffset).toBe(4);
+});

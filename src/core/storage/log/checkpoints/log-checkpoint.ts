@@ -15,11 +15,16 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
   const isCorrupt = failed !== undefined && truncation === undefined;
   // A salvage must know how far the log had come, or it would reuse offsets.
   const missed = isCorrupt ? state.missed : undefined;
+  // Recovery fsyncs only the segments that end above the recovery point. If the process is killed between a truncation
+  // and its fsync, the truncated segment must be one of them, or a later power loss would bring its records back.
+  const validPoint = truncation
+    ? Math.min(durableOffset, Math.max(state.logEndOffset - 1, 0))
+    : durableOffset;
   return {
     name,
     recoveryPoint: isCorrupt
       ? Math.max(durableOffset, validOffset + 1, missed?.recoveryPoint ?? 0)
-      : durableOffset,
+      : validPoint,
     highWatermark: Math.max(highWatermark, missed?.highWatermark ?? 0),
     logStartOffset,
     // After a switch from `flush=os` to `sync`, keep recording `os` until the earlier writes are fsynced. A

@@ -19,6 +19,7 @@ import type { FilePool } from './file-pool.ts';
 const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const CHECKPOINT_FILE = 'segment-checkpoint';
 const OFFSET_DIGITS = 20;
+const FIRST_SEGMENT = `${'0'.repeat(OFFSET_DIGITS)}.log`;
 
 const PURGED_SUFFIX = '.purged';
 
@@ -41,6 +42,8 @@ export interface DirectoryListing {
   readonly purgedOffset: number;
   /** True if a crash left temporary files or an unfinished segment swap or shift. */
   readonly isUnfinished: boolean;
+  /** True if the directory has any file but the segment at offset 0. */
+  readonly hasLaterFiles: boolean;
 }
 
 /** The bytes that the journal holds for a log. */
@@ -77,6 +80,7 @@ export class LogFiles {
       gaps: gapsIn(names),
       purgedOffset: offsetsIn(names, PURGED_SUFFIX).at(-1) ?? 0,
       isUnfinished: names.some((name) => /\.(tmp|swap|shift)$/.test(name)),
+      hasLaterFiles: names.some((name) => name !== FIRST_SEGMENT),
     };
   }
 

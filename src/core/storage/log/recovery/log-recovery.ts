@@ -123,6 +123,10 @@ class Recovery {
 
   async #listFiles(): Promise<void> {
     let listing = await this.#files.list();
+    // A killed process can leave renames that a power loss would still undo. Make them durable before relying on them,
+    // for example by deleting the segments that a producer snapshot replaces. The first segment is not such a file,
+    // which spares thousands of small logs an fsync each.
+    if (!this.#options.isClean && listing.hasLaterFiles) await this.#files.syncDirectory();
     if (listing.isUnfinished) {
       const { disk, pool } = this.#options.context;
       await SegmentSwap.finishAll(disk, pool, this.#files.directory);
