@@ -362,3 +362,34 @@ test('a start after a crash does not fsync an idle log with one segment', async 
   const again = (await reopen(node)).log;
   expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
 });
+
+test('a deleted segment that a power loss brings back is deleted again before the newest snapshot is written', async () => {
+  const node = new TestNode(1, { segmentBytes: 100 }, NO_JOURNAL);
+  const log = await node.openLog();
+  for (let count = 0; count < 4; count++) log.appendAsLeader(batch(['x'.repeat(100)]), 1, 0);
+  await node.sync(log);
+  await node.world.run(node.world.nowMs + 6_000);
+  const paths = [
+    SEGMENT,
+    `${PARTITION_DIR}/00000000000000000002.log`,
+    `${PARTITION_DIR}/00000000000000000002.snapshot`,
+  ];
+  const contents = paths.map((path) => node.node.disk.peek(path) ?? expect.fail(`no ${path}`));
+  log.setHighWatermark(4);
+  await node.settle(log.advanceLogStartOffset(3));
+  await node.world.run(node.world.nowMs + 6_000);
+  // Segment 1 stays deleted, so there is a gap. Segment 2 is needed for its producers, because snapshot 3 is missing.
+  node.crash('power');
+  const { disk } = node.node.platform;
+  for (const [at, path] of paths.entries()) await node.settle(writeFile(disk, path, contents[at]));
+  await node.settle(disk.remove(`${PARTITION_DIR}/00000000000000000003.snapshot`));
+
+  const { directory, log: again } = await reopen(node);
+  again.setConfig({ ...node.config, retentionMs: 0 });
+  await node.settle(directory.applyRetention(1_000_000));
+  expect([again.failed, again.logEndOffset, node.node.disk.files().has(SEGMENT)]).toEqual([
+    undefined,
+    4,
+    false,
+  ]);
+});

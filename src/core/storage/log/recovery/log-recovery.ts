@@ -180,15 +180,17 @@ class Recovery {
   }
 
   /**
-   * Deletes the segments below the log start that a crash left behind. They are deleted only if a producer
-   * snapshot exists at the first retained segment or at the log start. If the crash came before that snapshot
-   * was written, the segments are still needed to rebuild the producer states.
+   * Deletes the segments below the log start that a crash left behind, as far as a producer snapshot replaces them.
+   * Later ones are still needed to rebuild the producer states. Earlier ones must go, because a power loss may have
+   * brought back only some of them, and a read would take the gaps for corruption.
    */
   async #dropBelowStart(): Promise<void> {
     const { logStartOffset } = this.#state;
-    const kept = this.#bases.findLastIndex((base) => base <= logStartOffset);
-    const snapshotOffsets = [this.#bases[kept], logStartOffset];
-    if (!this.#snapshots.some((offset) => snapshotOffsets.includes(offset))) return;
+    const replacedOffset = this.#snapshots.findLast(
+      (offset) => offset === logStartOffset || (offset < logStartOffset && this.#bases.includes(offset)),
+    );
+    if (replacedOffset === undefined) return;
+    const kept = this.#bases.findLastIndex((base) => base <= replacedOffset);
     for (const base of this.#bases.splice(0, kept)) await this.#files.removeSegment(base);
   }
 
