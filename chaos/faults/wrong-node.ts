@@ -7,6 +7,7 @@
  */
 
 import * as fc from 'fast-check';
+import { ElectLeaders } from '../../src/core/protocol/messages/elect-leaders.ts';
 import type { NodeConfigInput } from '../../src/core/server/config/config.ts';
 import type { OdradekNode } from '../../src/node/odradek-node.ts';
 import { UNAUTHORIZED } from '../cluster/logins.ts';
@@ -20,6 +21,7 @@ import { aTarget, type Target } from './target.ts';
 
 const DAY_MS = 86_400_000;
 const RECOVERY_MS_MAX = 20_000;
+const ELECTION_PAUSE_MS = 2;
 
 interface Wrong {
   /** A node id beyond the cluster's size selects the last node. */
@@ -170,7 +172,8 @@ export const oldDisk = wrongNodeFault(
     ageMs: fc.constantFrom<number[]>(300, 3000),
   }),
   isHealthy,
-  async (member, { outage, taken, directory, ageMs }, on) => {
+  async (member, params, on) => {
+    const { outage, taken, directory, ageMs } = params;
     const { cluster } = on;
     const snapshot = await snapshotOf(member, taken, on);
     await wait(on, ageMs);
@@ -188,11 +191,22 @@ export const oldDisk = wrongNodeFault(
       await until(on, () => haveRecovered(member, on), RECOVERY_MS_MAX);
     } else if (outage.all) on.coverage.note('situation', 'old disk in a start of all nodes');
     await startNodes(member, outage, on);
+    if ('electsPreferred' in params) await electPreferredLeaders(on);
     // The same holds if the next fault hits a node before the old disk is repaired.
     await until(on, () => isHealthy(on), RECOVERY_MS_MAX);
     return undefined;
   },
 );
+
+/** Requests preferred elections until the cluster has recovered, so that one follows each first election at once. */
+async function electPreferredLeaders(on: FaultContext): Promise<void> {
+  const request = { electionType: 0, topicPartitions: null, timeoutMs: 1 };
+  for (let leftMs = RECOVERY_MS_MAX; leftMs > 0 && !isHealthy(on); leftMs -= ELECTION_PAUSE_MS) {
+    // A controller can reject the request, for example while it becomes active.
+    on.cluster.controller?.node?.controller.handle(ElectLeaders, request).catch(() => {});
+    await wait(on, ELECTION_PAUSE_MS);
+  }
+}
 
 /** Returns true if each of the other processes has, or had at its exit, every committed record of its partitions. */
 function haveAllRecords(others: readonly OdradekNode[], own: OdradekNode, { image }: FaultContext): boolean {

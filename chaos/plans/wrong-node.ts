@@ -102,6 +102,13 @@ const handover = aStep(
 const withHandovers = (fault: fc.Arbitrary<Fault>, lengths = TWICE) =>
   rounds(fc.tuple(aStep([500, 4000], [14_000, 16_000], fault), handover, handover), lengths);
 
+const UNDETECTED = {
+  taken: kind('running'),
+  directory: kind('data/log'),
+  ageMs: kind(300),
+  outage: fc.constant({ how: 'power', all: { stops: 'any', starts: 'first', stopGapMs: 0, startGapMs: 0 } }),
+};
+
 export const WRONG_NODE = {
   /** One clock is days or years off while leaders and controllers change. */
   wrongClocks: planOf(withHandovers(faultOf(wrongClock)), { ...WITNESSES, retention: 1000 }),
@@ -141,18 +148,10 @@ export const WRONG_NODE = {
   /** One node returns from an older snapshot of its disk. */
   oldDisks: planOf(twice(faultOf(oldDisk)), {}, [3, 3, 4]),
   /** All nodes crash at once under load, and one returns from a snapshot of the same run, which it cannot notice. */
-  undetectedOldDisk: planOf(
-    twice(
-      faultOf(oldDisk, {
-        taken: kind('running'),
-        directory: kind('data/log'),
-        ageMs: kind(300),
-        outage: fc.constant({
-          how: 'power',
-          all: { stops: 'any', starts: 'first', stopGapMs: 0, startGapMs: 0 },
-        }),
-      }),
-    ),
+  undetectedOldDisk: planOf(twice(faultOf(oldDisk, UNDETECTED)), { producers: 300 }),
+  /** Like `undetectedOldDisk`, while an operator keeps requesting preferred elections. */
+  electionsWithOldDisk: planOf(
+    twice(faultOf(oldDisk, { ...UNDETECTED, electsPreferred: fc.constant(true) })),
     { producers: 300 },
   ),
   /** A second process runs with the id of a node that has the only copy of a partition. */

@@ -17,11 +17,8 @@ function report(h: Harness, broker: TestBroker, endOffset: number, fields = {}) 
   return h.heartbeat(broker, { logEnds: [{ ...end, isOutdated: false }], ...fields });
 }
 
-/**
- * All brokers have failed together. Brokers 1 and 2 have returned with older disks, and the election waits for
- * broker 3, which has registered but not reported its log yet.
- */
-async function waiting(config = {}) {
+/** All brokers have failed together, and have registered again without reporting their logs yet. */
+async function restarted(config = {}) {
   const { h, ...before } = await three(
     { 'min.insync.replicas': '2' },
     { brokerSessionTimeoutMs: 10_000, ...config },
@@ -29,11 +26,17 @@ async function waiting(config = {}) {
   for (const broker of [before.a, before.b, before.c]) await h.heartbeat(broker, { logEnds: [] });
   h.time.advance(11_000);
   h.commit();
-  const [a, b, c] = [await h.register(1), await h.register(2), await h.register(3)];
+  return { h, a: await h.register(1), b: await h.register(2), c: await h.register(3) };
+}
+
+/** Brokers 1 and 2 have reported their logs, and the election waits for broker 3. */
+async function waiting(config = {}) {
+  const scene = await restarted(config);
+  const { h, a, b } = scene;
   await report(h, a, 5);
   await report(h, b, 5);
   expect(h.partition()).toMatchObject({ leader: NO_LEADER, isr: [1, 2, 3] });
-  return { h, a, b, c };
+  return scene;
 }
 
 type Scene = Awaited<ReturnType<typeof waiting>>;
@@ -54,8 +57,10 @@ const EVENTS: Record<string, (scene: Scene) => Promise<unknown>> = {
       topics: [{ name: 't', partitions: [{ partitionIndex: 0, replicas: [2, 1, 3] }] }],
     }),
   'a controlled shutdown': ({ h, b }) => report(h, b, 5, { wantShutDown: true }),
-  'a corrupt replica': ({ h, b }) =>
-    report(h, b, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] }),
+  'a corrupt replica': ({ h, b }) => {
+    h.outdatedIds.add(1);
+    return report(h, b, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
+  },
   'a full disk': async ({ h, a, b }) => {
     for (let round = 0; round < 4; round++) {
       await report(h, a, 5, { health: HEALTHY });
@@ -115,4 +120,42 @@ test('a repaired replica does not lead before the others have reported their log
   h.time.advance(500);
   h.commit();
   expect(h.partition().leader).toBe(1);
+});
+
+describe('the replica with the shortest log', () => {
+  test('cannot win a second election before it has caught up', async () => {
+    const { h, a, b, c } = await restarted();
+    h.outdatedIds.add(1);
+    await report(h, a, 5);
+    await report(h, b, 9);
+    await report(h, c, 9);
+    await h.call(ElectLeaders, { electionType: 0, topicPartitions: null, timeoutMs: 1 });
+    expect(h.partition()).toMatchObject({ leader: 2, isr: [2, 3], elr: [] });
+    await h.alterIsr(b, [a, b, c]);
+    await h.call(ElectLeaders, { electionType: 0, topicPartitions: null, timeoutMs: 1 });
+    expect(h.partition().leader).toBe(1);
+  });
+
+  test('does not take over from the only complete replica that runs', async () => {
+    const { h, a, b } = await restarted();
+    h.outdatedIds.add(1);
+    h.shell.brokerUnreachable(3);
+    for (let round = 0; round < 12 && h.partition().leader === NO_LEADER; round++) {
+      await report(h, a, 5);
+      await report(h, b, 9);
+      h.time.advance(1_000);
+      h.commit();
+    }
+    expect(h.partition()).toMatchObject({ leader: 2, isr: [2], elr: [3] });
+    await h.heartbeat(b, { wantShutDown: true, logEnds: [] });
+    expect(h.partition().leader).toBe(2);
+  });
+
+  test('is the only one that leaves, because a longer log has all committed records', async () => {
+    const { h, a, b, c } = await restarted();
+    await report(h, a, 5);
+    await report(h, b, 7);
+    await report(h, c, 9);
+    expect(h.partition()).toMatchObject({ leader: 3, isr: [3, 2] });
+  });
 });

@@ -65,12 +65,14 @@ export class LogEnds {
     const longer = ordered.filter(
       (id) => !kept.includes(id) && canLead(id) && continues(partition, ends.get(id), first),
     );
-    const trusted = ordered.filter((id) => kept.includes(id) || id === longer[0]);
-    const best = ends.get(trusted.find(canLead) ?? NO_LEADER);
+    const possible = ordered.filter((id) => kept.includes(id) || id === longer[0]);
+    const best = ends.get(possible.find(canLead) ?? NO_LEADER);
     const isAsComplete = (id: number) => {
       const end = ends.get(id);
       return !best || !end || compareEnds(end, best) >= 0;
     };
+    // Another election can follow before the followers have fetched, and it would not compare the logs.
+    const trusted = possible.filter((id) => isAsComplete(id) || !isShortest(id, eligible, ends));
     const candidates = trusted.some(canLead) ? trusted.filter(isAsComplete) : ordered;
     if (trusted.length === eligible.length && trusted.every((id) => eligible.includes(id)))
       return { ...goal, candidates };
@@ -87,6 +89,17 @@ export class LogEnds {
     }
     return ends;
   }
+}
+
+/**
+ * True if a replica's log is shorter than the reported logs of all other `eligible` replicas. It may then be from an
+ * older disk, although no saved high watermark shows that. With at most one such disk, any other log has all committed
+ * records: either it is current, or it is at least as long as one that is.
+ */
+function isShortest(id: number, eligible: readonly number[], ends: ReadonlyMap<number, LogEnd>): boolean {
+  const end = ends.get(id);
+  const others = eligible.flatMap((other) => (other === id ? [] : (ends.get(other) ?? [])));
+  return end !== undefined && others.every((other) => compareEnds(end, other) < 0);
 }
 
 /** True if `end` is further on in the same epoch as `other`, and no unclean election has declared its records void. */

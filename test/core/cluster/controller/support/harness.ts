@@ -131,6 +131,8 @@ export class Harness {
   appendError: Error | undefined;
   /** True if the test has requested an unclean election. */
   uncleanAllowed = false;
+  /** The brokers that the test has given an older disk. They may leave the ISR and ELR. */
+  readonly outdatedIds = new Set<number>();
   /** The voters of the quorum, which need not be registered brokers. */
   voterIds: readonly number[] = [];
   /** The reasons with which the controller has asked to resign. */
@@ -180,7 +182,7 @@ export class Harness {
       const payload = this.log[this.committed++] as Uint8Array;
       const before = this.image;
       this.image = before.apply(METADATA_FORMAT.decode(payload), this.committed);
-      checkInvariants(before, this.image, this.uncleanAllowed);
+      checkInvariants(before, this.image, this.uncleanAllowed, this.outdatedIds);
       this.shell.onApplied(this.image);
     }
   }

@@ -8,12 +8,17 @@ import {
   type TopicImage,
 } from '../../../../../src/core/cluster/metadata/image.ts';
 
-export function checkInvariants(before: MetadataImage, after: MetadataImage, uncleanAllowed = false): void {
+export function checkInvariants(
+  before: MetadataImage,
+  after: MetadataImage,
+  uncleanAllowed = false,
+  outdatedIds: ReadonlySet<number> = new Set(),
+): void {
   for (const topic of after.sortedTopics()) {
     for (const partition of topic.partitions) {
       const broken =
         stateViolation(after, topic, partition) ??
-        transitionViolation(before, after, topic, partition, uncleanAllowed);
+        transitionViolation(before, after, topic, partition, uncleanAllowed, outdatedIds);
       if (broken)
         throw new Error(
           `${broken}\nbefore ${JSON.stringify(before.partition(topic.id, partition.partition))}\nafter ${JSON.stringify(partition)}`,
@@ -52,6 +57,7 @@ function transitionViolation(
   topic: TopicImage,
   after: PartitionImage,
   uncleanAllowed: boolean,
+  outdatedIds: ReadonlySet<number>,
 ): string | undefined {
   const before = imageBefore.partition(topic.id, after.partition);
   if (!before || before === after) return undefined;
@@ -66,7 +72,8 @@ function transitionViolation(
   const trusted = [...before.isr, ...before.elr];
   // A move off a full disk deletes a replica if enough others have its records.
   const isReplaced = (id: number) => !after.replicas.includes(id) && kept.length >= minIsrOf(topic, after);
-  const mayGo = (id: number) => restarted(id) || image.isCorrupt(id, after) || isReplaced(id);
+  const mayGo = (id: number) =>
+    restarted(id) || outdatedIds.has(id) || image.isCorrupt(id, after) || isReplaced(id);
   if (!unclean && after.isr.length < minIsrOf(topic, after))
     if (!trusted.every((id) => kept.includes(id) || mayGo(id)))
       return 'an eligible replica was dropped from the ISR and ELR';
