@@ -149,9 +149,15 @@ export const WRONG_NODE = {
   oldDisks: planOf(twice(faultOf(oldDisk)), {}, [3, 3, 4]),
   /** All nodes crash at once under load, and one returns from a snapshot of the same run, which it cannot notice. */
   undetectedOldDisk: planOf(twice(faultOf(oldDisk, UNDETECTED)), { producers: 300 }),
-  /** Like `undetectedOldDisk`, while an operator keeps requesting preferred elections. */
+  /** Like `undetectedOldDisk`, but the nodes start in any order, and an operator keeps requesting preferred elections. */
   electionsWithOldDisk: planOf(
-    twice(faultOf(oldDisk, { ...UNDETECTED, electsPreferred: fc.constant(true) })),
+    twice(
+      faultOf(oldDisk, {
+        ...UNDETECTED,
+        outage: aFullOutage.map(({ all }) => ({ how: 'power', all: { ...all, stopGapMs: 0 } })),
+        electsPreferred: fc.constant(true),
+      }),
+    ),
     { producers: 300 },
   ),
   /** A second process runs with the id of a node that has the only copy of a partition. */

@@ -136,9 +136,10 @@ describe('the replica with the shortest log', () => {
     expect(h.partition().leader).toBe(1);
   });
 
-  test('does not take over from the only complete replica that runs', async () => {
-    const { h, a, b } = await restarted();
-    h.outdatedIds.add(1);
+  test('does not take over from the only complete replica, and neither does one that has not reported', async () => {
+    const { h, a, b, c } = await restarted();
+    // The controller cannot tell which of the two has an older disk.
+    h.outdatedIds.add(1).add(3);
     h.shell.brokerUnreachable(3);
     for (let round = 0; round < 12 && h.partition().leader === NO_LEADER; round++) {
       await report(h, a, 5);
@@ -146,7 +147,8 @@ describe('the replica with the shortest log', () => {
       h.time.advance(1_000);
       h.commit();
     }
-    expect(h.partition()).toMatchObject({ leader: 2, isr: [2], elr: [3] });
+    expect(h.partition()).toMatchObject({ leader: 2, isr: [2], elr: [] });
+    await h.heartbeat(c, { logEnds: [] });
     await h.heartbeat(b, { wantShutDown: true, logEnds: [] });
     expect(h.partition().leader).toBe(2);
   });

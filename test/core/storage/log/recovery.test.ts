@@ -393,3 +393,26 @@ test('a deleted segment that a power loss brings back is deleted again before th
     false,
   ]);
 });
+
+test('recovery keeps the segments below the log start that only a corrupt snapshot would replace', async () => {
+  const node = new TestNode(1, { segmentBytes: 100 }, NO_JOURNAL);
+  const log = await node.openLog();
+  const record = (producerId: number) =>
+    batch(['x'.repeat(100)], { producerId, producerEpoch: 0, baseSequence: 0 });
+  for (let producerId = 0; producerId < 4; producerId++) log.appendAsLeader(record(producerId), 1, 0);
+  await node.sync(log);
+  await node.world.run(node.world.nowMs + 6_000);
+  const paths = [...node.node.disk.files().keys()].filter((path) => /[012]\.(log|snapshot)$/.test(path));
+  const contents = paths.map((path) => node.node.disk.peek(path) ?? expect.fail(`no ${path}`));
+  log.setHighWatermark(4);
+  await node.settle(log.advanceLogStartOffset(3));
+  await node.world.run(node.world.nowMs + 6_000);
+  node.crash('power');
+  const { disk } = node.node.platform;
+  for (const [at, path] of paths.entries()) await node.settle(writeFile(disk, path, contents[at]));
+  await node.settle(disk.remove(`${PARTITION_DIR}/00000000000000000003.snapshot`));
+  node.node.disk.rot(`${PARTITION_DIR}/00000000000000000002.snapshot`, 20);
+
+  const again = (await reopen(node)).log;
+  expect(again.appendAsLeader(record(0), 2, 0)).toEqual({ baseOffset: 0, lastOffset: 0, duplicate: true });
+});

@@ -71,8 +71,12 @@ export class LogEnds {
       const end = ends.get(id);
       return !best || !end || compareEnds(end, best) >= 0;
     };
-    // Another election can follow before the followers have fetched, and it would not compare the logs.
-    const trusted = possible.filter((id) => isAsComplete(id) || !isShortest(id, eligible, ends));
+    // Another election can follow before the followers have fetched, and it would not compare the logs. So the shortest
+    // log goes. The smaller ISR must not keep an absent replica in the ELR, because that may be the older disk instead.
+    const shortest = possible.find((id) => !isAsComplete(id) && isShortest(id, eligible, ends));
+    const isPresent = (id: number) => ends.has(id) || image.serves(id, partition);
+    const trusted =
+      shortest === undefined ? possible : possible.filter((id) => id !== shortest && isPresent(id));
     const candidates = trusted.some(canLead) ? trusted.filter(isAsComplete) : ordered;
     if (trusted.length === eligible.length && trusted.every((id) => eligible.includes(id)))
       return { ...goal, candidates };
@@ -92,9 +96,9 @@ export class LogEnds {
 }
 
 /**
- * True if a replica's log is shorter than the reported logs of all other `eligible` replicas. It may then be from an
- * older disk, although no saved high watermark shows that. With at most one such disk, any other log has all committed
- * records: either it is current, or it is at least as long as one that is.
+ * True if a replica's log ranks below the reported logs of all other `eligible` replicas. It may then be from an older
+ * disk, although no saved high watermark shows that. With at most one such disk, the other reported logs need no such
+ * doubt: each is either current, or ranks at least as high as one that is.
  */
 function isShortest(id: number, eligible: readonly number[], ends: ReadonlyMap<number, LogEnd>): boolean {
   const end = ends.get(id);

@@ -17,6 +17,7 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
   const missed = isCorrupt ? state.missed : undefined;
   // Recovery fsyncs only the segments that end above the recovery point. If the process is killed between a truncation
   // and its fsync, the truncated segment must be one of them, or a later power loss would bring its records back.
+  // Until the next checkpoint, recovery then treats the last record like any record of the last few seconds.
   const validPoint = truncation
     ? Math.min(durableOffset, Math.max(state.logEndOffset - 1, 0))
     : durableOffset;

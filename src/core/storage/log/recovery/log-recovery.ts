@@ -124,8 +124,8 @@ class Recovery {
   async #listFiles(): Promise<void> {
     let listing = await this.#files.list();
     // A killed process can leave renames that a power loss would still undo. Make them durable before relying on them,
-    // for example by deleting the segments that a producer snapshot replaces. The first segment is not such a file,
-    // which spares thousands of small logs an fsync each.
+    // for example by deleting the segments that a producer snapshot replaces. A directory with only the segment at
+    // offset 0 has no such renames, which spares thousands of small logs an fsync each.
     if (!this.#options.isClean && listing.hasLaterFiles) await this.#files.syncDirectory();
     if (listing.isUnfinished) {
       const { disk, pool } = this.#options.context;
@@ -180,18 +180,22 @@ class Recovery {
   }
 
   /**
-   * Deletes the segments below the log start that a crash left behind, as far as a producer snapshot replaces them.
-   * Later ones are still needed to rebuild the producer states. Earlier ones must go, because a power loss may have
+   * Deletes the segments below the log start that a crash left behind, as far as a valid producer snapshot replaces
+   * them. Later ones are still needed to rebuild the producer states. Earlier ones must go, because a power loss may have
    * brought back only some of them, and a read would take the gaps for corruption.
    */
   async #dropBelowStart(): Promise<void> {
     const { logStartOffset } = this.#state;
-    const replacedOffset = this.#snapshots.findLast(
+    const offsets = this.#snapshots.filter(
       (offset) => offset === logStartOffset || (offset < logStartOffset && this.#bases.includes(offset)),
     );
-    if (replacedOffset === undefined) return;
-    const kept = this.#bases.findLastIndex((base) => base <= replacedOffset);
-    for (const base of this.#bases.splice(0, kept)) await this.#files.removeSegment(base);
+    for (const offset of offsets.toReversed()) {
+      const kept = this.#bases.findLastIndex((base) => base <= offset);
+      if (kept <= 0) return;
+      if ((await this.#readSnapshot(offset)) === undefined) continue;
+      for (const base of this.#bases.splice(0, kept)) await this.#files.removeSegment(base);
+      return;
+    }
   }
 
   /**
