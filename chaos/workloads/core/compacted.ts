@@ -51,6 +51,8 @@ class Compacted implements Workload {
   readonly #model = new NewestValues();
   readonly #writing: ActionLoop;
   readonly #reading: ActionLoop;
+  /** For each partition, the offset after its last acknowledged record. */
+  readonly #acknowledgedEnds: number[] = [];
   #count = 0;
 
   constructor(context: WorkloadContext, topic: WorkTopic) {
@@ -73,7 +75,10 @@ class Compacted implements Workload {
       if (value === null && random.chance(0.5)) this.#model.leave(slot);
       // Do not await the send, so that several batches are in flight.
       producer.send({ topic: topic.name, partition: partitionOf(key), key, value }).then(
-        () => this.#model.end(key),
+        ({ partition, offset }) => {
+          this.#acknowledgedEnds[partition] = Math.max(this.#acknowledgedEnds[partition] ?? 0, offset + 1);
+          this.#model.end(key);
+        },
         (error: unknown) => {
           if (!(error instanceof DeliveryError)) context.recorder.unexpected.push(error as Error);
           this.#model.giveUp(key);
@@ -152,7 +157,10 @@ class Compacted implements Workload {
       topic: NAME,
       partition,
     }));
-    let left = await client.admin({ timeoutMs: 20_000 }).listOffsets(all, 'latest');
+    const acknowledged = [...this.#acknowledgedEnds];
+    const listed = await client.admin({ timeoutMs: 20_000 }).listOffsets(all, 'latest');
+    // A leader that is cut off from the other nodes does not know that it was deposed, and lists an older end.
+    let left = listed.map((at) => ({ ...at, offset: Math.max(at.offset, acknowledged[at.partition] ?? 0) }));
     const consumer = client.consumer({ key: string, value: string, autoOffsetReset: 'earliest' });
     const found = new Map<string, string>();
     try {
