@@ -58,6 +58,7 @@ const EVENTS: Record<string, (scene: Scene) => Promise<unknown>> = {
     }),
   'a controlled shutdown': ({ h, b }) => report(h, b, 5, { wantShutDown: true }),
   'a corrupt replica': ({ h, b }) => {
+    // Without broker 2, broker 1 has the shortest log.
     h.outdatedIds.add(1);
     return report(h, b, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
   },
@@ -92,14 +93,17 @@ describe('an election that waits for the most complete log', () => {
   });
 });
 
-test('enabling unclean elections elects the most complete live replica', async () => {
+test.each([
+  ['the topic', 't'],
+  ['all topics', { broker: '' }],
+])('enabling unclean elections for %s elects the most complete live replica', async (_, resource) => {
   const { h, a, b, c, lose } = await three();
   await h.alterIsr(a, [a]);
   lose(1);
   await report(h, b, 5);
   await report(h, c, 9);
   expect(h.partition().leader).toBe(NO_LEADER);
-  await h.alterConfig('t', UNCLEAN, 'true');
+  await h.alterConfig(resource, UNCLEAN, 'true');
   expect(h.partition()).toMatchObject({ leader: 3, isr: [3] });
 });
 
@@ -109,7 +113,7 @@ test('a repaired replica does not lead before the others have reported their log
   for (const broker of [a, b, c]) await h.heartbeat(broker, { logEnds: [] });
   await report(h, a, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
   for (let round = 0; round < 20; round++) {
-    for (const broker of [b, c]) await report(h, broker, 9);
+    for (const broker of [b, c]) await report(h, broker, 5);
     await report(h, a, 5, { offlineReplicas: [{ topicId: h.partition().topicId, partition: 0 }] });
     h.time.advance(500);
     h.commit();
@@ -125,7 +129,6 @@ test('a repaired replica does not lead before the others have reported their log
 describe('the replica with the shortest log', () => {
   test('cannot win a second election before it has caught up', async () => {
     const { h, a, b, c } = await restarted();
-    h.outdatedIds.add(1);
     await report(h, a, 5);
     await report(h, b, 9);
     await report(h, c, 9);

@@ -290,7 +290,7 @@ export class Harness {
     if (result.errorCode !== 0) throw new Error(result.errorMessage ?? 'rejected');
   }
 
-  alterConfig(of: string | { broker: number }, name: string, value: string | null) {
+  alterConfig(of: string | { broker: number | string }, name: string, value: string | null) {
     const isTopic = typeof of === 'string';
     return this.call(IncrementalAlterConfigs, {
       resources: [
