@@ -107,6 +107,24 @@ test.each([
   expect(h.partition()).toMatchObject({ leader: 3, isr: [3] });
 });
 
+test.each([
+  ['false', NO_LEADER],
+  ['true', 2],
+])(
+  'if the ELR is down and unclean elections are %s, an outdated leader is succeeded by %i',
+  async (value, leader) => {
+    const { h, a, b, c, lose } = await three({ 'min.insync.replicas': '2', [UNCLEAN]: value });
+    h.outdatedIds.add(1);
+    await h.alterIsr(a, [a, c]);
+    lose(3);
+    expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [3] });
+    const { topicId, partition, leaderEpoch } = h.partition();
+    const end = { topicId, partition, leaderEpoch, lastEpoch: 0, endOffset: 9, highWatermark: 9 };
+    await h.heartbeat(b, { logEnds: [{ ...end, isOutdated: false }] });
+    expect(h.partition().leader).toBe(leader);
+  },
+);
+
 test('a repaired replica does not lead before the others have reported their logs', async () => {
   const { h, a, b, c } = await three();
   await h.alterIsr(a, [a]);

@@ -151,8 +151,9 @@ export function deposeOutdatedLeaders(draft: Draft, brokerId: number, ends: read
       'A leader lacks committed records, as after a restore of its disk; electing a replica that has them',
       'warn',
     );
-    const goal = { ...goalOf(image, topic, partition), unclean: false, trusted };
-    const candidates = [brokerId, ...trusted].filter((id) => trusted.includes(id));
+    const goal = { ...goalOf(image, topic, partition), trusted };
+    // An unclean election may choose the follower, but never the leader that has just proved to be behind it.
+    const candidates = [brokerId, ...trusted];
     const live = trusted.filter((id) => image.serves(id, partition));
     return changePartition(partition, { ...goal, candidates, isr: live }) ?? [];
   });
