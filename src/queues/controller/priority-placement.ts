@@ -4,7 +4,12 @@ import { Draft } from '../../core/cluster/controller/draft.ts';
 import { canMoveTo } from '../../core/cluster/controller/partitions/leaders.ts';
 import { moveLeader } from '../../core/cluster/controller/partitions/partition-change.ts';
 import { reassign } from '../../core/cluster/controller/partitions/reassignments.ts';
-import type { MetadataImage, PartitionImage, TopicImage } from '../../core/cluster/metadata/image.ts';
+import {
+  type MetadataImage,
+  NO_LEADER,
+  type PartitionImage,
+  type TopicImage,
+} from '../../core/cluster/metadata/image.ts';
 import type { RecordOf } from '../../core/cluster/metadata/records.ts';
 import { followersOf, limitsKeys } from '../metadata/priority-leaders.ts';
 
@@ -42,7 +47,8 @@ function follow(
   partition: PartitionImage | undefined,
   main: PartitionImage,
 ): RecordOf<'Partition'> | undefined {
-  if (!partition) return undefined;
+  // An offline partition has nothing to copy from, and an unclean election could choose the new, empty replica.
+  if (!partition || partition.leader === NO_LEADER) return undefined;
   if (partition.leader !== main.leader && canMoveTo(image, partition, main.leader))
     return moveLeader(partition, main.leader);
   // The leader of the main partition can be any of its replicas after a failover.

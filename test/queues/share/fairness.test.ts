@@ -164,6 +164,20 @@ test('a priority that has no replica on the leader of the main topic moves there
   await sim.until(() => w.completed.length === 3);
 });
 
+test('an offline priority gets no empty replica, which an unclean election could choose', async () => {
+  const sim = await simulatedQueue(3, { replicationFactor: 1 });
+  const admin = sim.client.admin();
+  await sim.run(sim.queue.addMany((['high', 'low'] as const).map((priority) => ({ value: 1, priority }))));
+  const main = await sim.leader();
+  const topics = await sim.run(admin.describeTopics(['jobs.high', 'jobs.low']));
+  const other = topics.map(({ partitions }) => sim.cluster.member(partitions[0]?.leader ?? -1));
+  sim.cluster.kill(other.find((member) => member !== main) ?? main, 'process');
+  await sim.wait(10_000);
+  await sim.run(sim.queue.configure({ keyRateLimit: { jobs: 2, intervalMs: 20_000 } }));
+  await sim.wait(10_000);
+  expect(await sim.run(admin.listPartitionReassignments())).toEqual([]);
+});
+
 test('the jobs that a limit has left behind are counted, listed, drained or run without fairness', async () => {
   const sim = await simulatedQueue();
   const add = () =>
