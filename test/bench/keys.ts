@@ -11,6 +11,7 @@ import { Odradek } from '../../src/client/node.ts';
 import { NATS_VERSION } from '../counterparts/nats.ts';
 import { figureText } from './compare/table.ts';
 import { startJetStreamStore } from './keys/jetstream.ts';
+import { dropFromPageCache, readIntoPageCache } from './keys/page-cache.ts';
 import { cpuSeconds, memoryBytes } from './node-costs.ts';
 import { settings } from './settings.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
@@ -40,6 +41,12 @@ interface Part {
   readonly rows: readonly Row[];
 }
 
+interface Store {
+  readonly pids: readonly number[];
+  readonly dir: string;
+  get(key: string): Promise<void>;
+}
+
 const median = (values: readonly number[]) => percentile(values, 0.5);
 const count = (value: number) => value.toLocaleString('en');
 
@@ -48,11 +55,12 @@ const keyAt = (index: number) =>
   `user-${(Math.imul(index, 0x9e37_79b1) >>> 0).toString(16).padStart(8, '0')}`;
 
 async function startOdradek(nodes: number) {
-  const { cluster } = await temporaryCluster([], nodes);
+  const { cluster, dir } = await temporaryCluster([], nodes);
   await cluster.up();
   const client = new Odradek({ bootstrap: cluster.bootstrap });
   return {
     client,
+    dir,
     pids: cluster.nodes.map(({ pid }) => pid ?? 0),
     createTopic: (name: string, configs: Record<string, string | boolean>) =>
       client.admin().createTopic({ name, partitions: PARTITIONS, configs }),
@@ -133,7 +141,10 @@ async function tables(): Promise<Part> {
   };
 }
 
-/** Both stores have one node, the same keys and values, and one client connection from this process. */
+/**
+ * Both stores have one node, the same keys and values, and one client connection from this process. The first rounds
+ * start with a store's files in the page cache, and the last ones without them.
+ */
 async function lookups(): Promise<Part> {
   const keys = scaled(1e6);
   await using odradek = await startOdradek(1);
@@ -144,33 +155,40 @@ async function lookups(): Promise<Part> {
   await get(odradek.client, 'values', keyAt(0));
   await untilQuiet(odradek.pids);
 
-  const trial = (pids: readonly number[], lookUp: (key: string) => Promise<void>) => async () => {
-    const run = async (concurrency: number, durationMs: number) => {
-      const latencies: number[] = [];
-      const startMs = performance.now();
-      const loop = async () => {
-        for (let sentMs = startMs; sentMs < startMs + durationMs;) {
-          await lookUp(keyAt(Math.floor(Math.random() * keys)));
-          const nowMs = performance.now();
-          latencies.push(nowMs - sentMs);
-          sentMs = nowMs;
-        }
-      };
-      await Promise.all(Array.from({ length: concurrency }, loop));
-      return { latencies, perSecond: (1000 * latencies.length) / (performance.now() - startMs) };
+  const stores: Store[] = [
+    { pids: odradek.pids, dir: odradek.dir, get: (key) => get(odradek.client, 'values', key) },
+    jetStream,
+  ];
+  const run = async (store: Store, concurrency: number, durationMs: number) => {
+    const latencies: number[] = [];
+    const startMs = performance.now();
+    const loop = async () => {
+      for (let sentMs = startMs; sentMs < startMs + durationMs;) {
+        await store.get(keyAt(Math.floor(Math.random() * keys)));
+        const nowMs = performance.now();
+        latencies.push(nowMs - sentMs);
+        sentMs = nowMs;
+      }
     };
+    await Promise.all(Array.from({ length: concurrency }, loop));
+    return { latencies, perSecond: (1000 * latencies.length) / (performance.now() - startMs) };
+  };
+  const cachedTrial = (store: Store) => async () => {
+    const { pids, dir } = store;
+    await readIntoPageCache(dir);
     const cpuBefore = cpuSeconds(pids);
-    const loaded = await run(CONCURRENT_GETS, GET_ROUND_MS);
+    const loaded = await run(store, CONCURRENT_GETS, GET_ROUND_MS);
     const cpuUs = (1e6 * (cpuSeconds(pids) - cpuBefore)) / loaded.latencies.length;
-    const { latencies } = await run(1, GET_ROUND_MS / 2);
+    const { latencies } = await run(store, 1, GET_ROUND_MS / 2);
     const memory = memoryBytes(pids[0] ?? 0, 'VmRSS') / 1e6;
     return [loaded.perSecond, 1000 * median(latencies), 1000 * percentile(latencies, 0.99), cpuUs, memory];
   };
-  const figures = await alternate(
-    ROUNDS,
-    trial(odradek.pids, (key) => get(odradek.client, 'values', key)),
-    trial(jetStream.pids, jetStream.get),
-  );
+  const uncachedTrial = (store: Store) => async () => {
+    await dropFromPageCache(store.dir);
+    return [(await run(store, CONCURRENT_GETS, GET_ROUND_MS)).perSecond];
+  };
+  const figures = await alternate(ROUNDS, ...stores.map(cachedTrial));
+  const uncached = await alternate(ROUNDS, ...stores.map(uncachedTrial));
   return {
     titles: [
       `Random lookups among ${count(keys)} keys, one node`,
@@ -187,6 +205,10 @@ async function lookups(): Promise<Part> {
       { name: 'Latency, one at a time, p99, µs', figures: figures(2) },
       { name: 'CPU time of the node per lookup, µs', figures: figures(3) },
       { name: 'Resident memory of the node, MB', figures: figures(4) },
+      {
+        name: `Lookups per second in the ${GET_ROUND_MS / 1000} s after the page cache was dropped`,
+        figures: uncached(0),
+      },
     ],
   };
 }

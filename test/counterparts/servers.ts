@@ -11,7 +11,7 @@ const LOG_CHARS_MAX = 100_000;
 
 /** Temporary server processes with one data directory. They are killed at the latest when this process exits. */
 export class Servers {
-  protected readonly dir: string = mkdtempSync(join(tmpdir(), 'odradek-server-'));
+  readonly dir: string = mkdtempSync(join(tmpdir(), 'odradek-server-'));
   readonly #servers: { readonly child: ChildProcess; log: string }[] = [];
 
   protected constructor() {

@@ -40,6 +40,7 @@ export async function startJetStreamStore(
   if (values !== keys || !bucket.direct) throw new Error(`the bucket has ${values} keys, or no direct get`);
   return {
     pids: nats.pids,
+    dir: nats.dir,
     async get(key: string): Promise<void> {
       const entry = await bucket.get(key);
       if (entry?.value.length !== valueBytes) throw new Error(`the lookup of ${key} returned a wrong entry`);
