@@ -171,11 +171,21 @@ test('an offline priority gets no empty replica, which an unclean election could
   const main = await sim.leader();
   const topics = await sim.run(admin.describeTopics(['jobs.high', 'jobs.low']));
   const other = topics.map(({ partitions }) => sim.cluster.member(partitions[0]?.leader ?? -1));
-  sim.cluster.kill(other.find((member) => member !== main) ?? main, 'process');
+  const victim = other.find((member) => member !== main);
+  if (!victim) throw new Error('both priorities are on the leader of the main topic');
+  sim.cluster.kill(victim, 'process');
   await sim.wait(10_000);
   await sim.run(sim.queue.configure({ keyRateLimit: { jobs: 2, intervalMs: 20_000 } }));
   await sim.wait(10_000);
   expect(await sim.run(admin.listPartitionReassignments())).toEqual([]);
+  const leaders = async () => {
+    const all = await sim.run(admin.describeTopics(['jobs', 'jobs.high', 'jobs.low']));
+    return new Set(all.map(({ partitions }) => partitions[0]?.leader)).size;
+  };
+  expect(await leaders()).toBe(2);
+  sim.cluster.start(victim);
+  await sim.wait(20_000);
+  expect(await leaders()).toBe(1);
 });
 
 test('the jobs that a limit has left behind are counted, listed, drained or run without fairness', async () => {

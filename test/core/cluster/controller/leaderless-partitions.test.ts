@@ -107,23 +107,34 @@ test.each([
   expect(h.partition()).toMatchObject({ leader: 3, isr: [3] });
 });
 
-test.each([
-  ['false', NO_LEADER],
-  ['true', 2],
-])(
-  'if the ELR is down and unclean elections are %s, an outdated leader is succeeded by %i',
-  async (value, leader) => {
-    const { h, a, b, c, lose } = await three({ 'min.insync.replicas': '2', [UNCLEAN]: value });
+describe('the successor of an outdated leader', () => {
+  /** Broker 1 leads alone, and broker 3 is in the ELR, when broker 2 shows that the leader lacks committed records. */
+  async function deposed(unclean: string, isElrLive: boolean) {
+    const { h, a, b, c, lose } = await three({ 'min.insync.replicas': '2', [UNCLEAN]: unclean });
     h.outdatedIds.add(1);
     await h.alterIsr(a, [a, c]);
-    lose(3);
+    await h.alterIsr(a, [a]);
+    if (!isElrLive) lose(3);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [3] });
     const { topicId, partition, leaderEpoch } = h.partition();
     const end = { topicId, partition, leaderEpoch, lastEpoch: 0, endOffset: 9, highWatermark: 9 };
     await h.heartbeat(b, { logEnds: [{ ...end, isOutdated: false }] });
-    expect(h.partition().leader).toBe(leader);
-  },
-);
+    return h;
+  }
+
+  test('is a live member of the ELR, even if unclean elections are enabled', async () => {
+    expect((await deposed('true', true)).partition()).toMatchObject({ leader: 3, uncleanEpoch: -1 });
+  });
+
+  test('is the reporting follower if the ELR is down and unclean elections are enabled', async () => {
+    const partition = (await deposed('true', false)).partition();
+    expect(partition).toMatchObject({ leader: 2, isr: [2], elr: [], uncleanEpoch: partition.leaderEpoch });
+  });
+
+  test('is awaited if the ELR is down and unclean elections are disabled', async () => {
+    expect((await deposed('false', false)).partition()).toMatchObject({ leader: NO_LEADER, isr: [3] });
+  });
+});
 
 test('a repaired replica does not lead before the others have reported their logs', async () => {
   const { h, a, b, c } = await three();
